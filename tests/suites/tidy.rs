@@ -293,6 +293,19 @@ fn an_import_against_the_order_of_the_metadatas_parts_is_reported() {
 }
 
 #[test]
+fn an_import_against_the_order_of_the_group_coordinators_parts_is_reported() {
+    for (file, text, rules) in [
+        ("context.rs", "use super::coordinator::Coordinator;\n", &["group-import"][..]),
+        ("record/mod.rs", "use super::call::Opaque;\n", &["group-import"]),
+        ("members/targets.rs", "use crate::group::Work;\n", &["group-import"]),
+        ("drawer.rs", "fn f() {}\n", &["group-import"]),
+        ("context.rs", "use super::{actions::Actions, call::Refusal};\n", &[]),
+    ] {
+        assert_eq!(broken(&format!("engine/src/group/{file}"), text), rules, "{file}: {text}");
+    }
+}
+
+#[test]
 fn the_parts_of_the_shard_depend_on_each_other_in_one_direction() {
     let findings = tidy::shard_cycles(&repository());
     let lines: Vec<String> = findings.iter().map(Finding::to_string).collect();

@@ -8,11 +8,11 @@ pub mod consumer;
 use std::sync::Arc;
 
 use self::consumer::{DescribedConsumers, HeartbeatRequest, HeartbeatResponse};
-pub use super::state::State;
+pub use super::{
+    state::State,
+    values::{Committed, Opaque},
+};
 use crate::types::ProducerIdAndEpoch;
-
-/// Bytes that only the members of a group understand, shared between answers.
-pub type Opaque = Arc<[u8]>;
 
 /// A question to the coordinator of the group that it names.
 #[derive(Clone, Debug)]
@@ -152,21 +152,6 @@ pub struct CommitOffsets {
     pub retention_ms: Option<i64>,
     /// Whether the request can be of a member of the consumer protocol (from version 9 on).
     pub can_tell_epochs: bool,
-}
-
-/// The offset that a group has committed for a partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Committed {
-    /// The topic's name.
-    pub topic: Arc<str>,
-    /// The partition's index.
-    pub partition: i32,
-    /// The next offset to read.
-    pub offset: i64,
-    /// Leader epoch of the record before it, or -1 (KIP-320).
-    pub leader_epoch: i32,
-    /// The committer's own text.
-    pub metadata: Arc<str>,
 }
 
 /// Committed offsets that are asked for.

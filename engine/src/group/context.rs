@@ -1,12 +1,15 @@
 //! The context of one call into a group, shared by all types of group.
 
 use super::{
-    Memory, Now, Settings, Ticket,
+    actions::Actions,
     call::{GroupResponse, Refusal},
-    coordinator::Actions,
+    memory::Memory,
     topics::{GroupTimes, View},
 };
-use crate::config::GroupValues;
+use crate::{
+    config::{CoordinatorConfig as Settings, GroupValues},
+    coordination::{Now, Ticket},
+};
 
 /// The inputs that a group reads during a call, and the actions that it produces.
 pub(super) struct Context<'a> {

@@ -6,52 +6,27 @@ use std::{
 };
 
 use super::{
-    Done, Memory, Settings, Topics, Work,
+    actions::{Actions, Rebalance},
     call::{
         Call, CommitOffsets, Committed, DeleteOffsets, FetchOffsets, GroupResponse, Join, Leave,
-        Listing, Outcome, Refusal,
+        Listing, Refusal,
         consumer::{HeartbeatRequest, HeartbeatResponse, epoch},
     },
     context::Context,
     entry::{Entry, Group},
-    record::{self, Record, RecordError, Stored},
+    memory::Memory,
+    record::{self, RecordError, Stored},
     share, streams,
-    topics::View,
+    topics::{Topics, View},
+    work::Done,
 };
 use crate::{
     batch::Marker,
+    config::CoordinatorConfig as Settings,
     coordination::{Now, Ticket},
     limits::GROUP_EXPIRED_PER_CHECK,
     types::{ProducerId, TopicId, uuid_text},
 };
-
-/// What is to be done.
-#[derive(Debug, Default)]
-pub struct Actions {
-    /// To be appended, in order, in one batch.
-    pub records: Vec<Record>,
-    /// To be appended after those, in the transaction of the caller.
-    pub transactional_records: Vec<Record>,
-    /// To be given once these records and all earlier ones are durable.
-    pub answers: Vec<(Ticket, Outcome)>,
-    /// To take the place of earlier answers, at once, where those have not been given yet.
-    pub withdrawn: Vec<(Ticket, Refusal)>,
-    /// To be done where it keeps nobody waiting; the coordinator wants to know what came of it.
-    pub work: Vec<Work>,
-    /// To be counted and logged.
-    pub rebalances: Vec<Rebalance>,
-}
-
-/// A group has a new generation or, with the consumer protocol, a new target assignment.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rebalance {
-    /// The group's ID.
-    pub group: String,
-    /// The generation or the assignment epoch.
-    pub generation: i32,
-    /// The number of members.
-    pub members: usize,
-}
 
 /// The coordinator of the groups that fall on one partition.
 #[derive(Debug, Default)]
@@ -361,7 +336,7 @@ impl Coordinator {
             .ok_or(Refusal::NoSuchGroup)?
     }
 
-    /// Takes what came of some [`Work`], whatever has happened since it was asked for.
+    /// Takes what came of some [`Work`](super::Work), whatever has happened since it was asked for.
     pub fn done(&mut self, now: Now, done: Done) -> Actions {
         let (mut out, id) = (Actions::default(), done.group().to_owned());
         self.with(&id, now, &mut out, |entry, context| match &mut entry.group {

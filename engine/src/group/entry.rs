@@ -9,14 +9,15 @@ mod to_streams;
 use std::sync::Arc;
 
 use super::{
-    State,
     call::{CommitOffsets, DeleteOffsets, FetchOffsets, GroupType, Listed, Listing, Refusal},
     classic, consumer,
     context::Context,
     memory::{Held, Memory},
     offsets::{Offsets, Use, offset_bytes},
     record::{self, Record, Stored, StoredGroup, StoredOffset, consumer::Part},
-    share, streams,
+    share,
+    state::State,
+    streams,
 };
 use crate::types::ProducerId;
 

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use super::{
-    Memory, Ticket,
     call::{Join, Opaque},
-    memory::{Held, protocols_bytes},
+    memory::{Held, Memory, protocols_bytes},
     record::StoredMember,
 };
-use crate::limits::GROUP_NEW_MEMBER_WAIT_MS;
+use crate::{coordination::Ticket, limits::GROUP_NEW_MEMBER_WAIT_MS};
 
 /// The answer that a member waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

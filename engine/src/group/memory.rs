@@ -6,7 +6,7 @@
 
 use std::{cell::Cell, rc::Rc};
 
-use super::call::Opaque;
+use super::values::Opaque;
 use crate::limits::{GROUP_MEMBERS_BYTES_MAX, GROUP_OFFSETS_TIMES_MEMBERS};
 
 /// Of each member beside its texts and protocols, in bytes, about: what is kept of it and, where it

@@ -5,7 +5,10 @@
 //! log and no connection; what it decides is records, and an answer says nothing that is not in
 //! them. Failure behaviour: an action whose records were not written has happened all the same in
 //! here, so the coordinator is thrown away then and made anew from the log.
+//!
+//! Each file or folder imports only from those before it in the table of `ARCHITECTURE.md`.
 
+mod actions;
 pub mod assignor;
 pub mod call;
 mod classic;
@@ -29,14 +32,20 @@ mod subscription;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod values;
+mod work;
 
 pub use self::{
-    consumer::{Done, Work, check_expression, matcher},
-    coordinator::{Actions, Coordinator, Rebalance},
+    actions::{Actions, Rebalance},
+    coordinator::Coordinator,
     memory::Memory,
     request::{GroupRequest, ListGroups},
     state::State,
     topics::{GroupTimes, KnownTopic, Topics},
+    work::{
+        Done, Work,
+        search::{check_expression, matcher},
+    },
 };
 pub use crate::{
     config::CoordinatorConfig as Settings,

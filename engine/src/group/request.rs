@@ -2,9 +2,11 @@
 //! request never waits for other members.
 
 use super::{
-    Actions, Coordinator, Now,
+    actions::Actions,
     call::{Listing, Refusal},
+    coordinator::Coordinator,
 };
+use crate::coordination::Now;
 
 /// A request to a group coordinator.
 pub trait GroupRequest: Send + Sync + 'static {

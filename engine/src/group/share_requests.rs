@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Actions, Coordinator, GroupRequest, Now,
+    actions::Actions,
     call::{
         Refusal,
         consumer::{HeartbeatResponse, epoch},
     },
     context::Context,
-    coordinator::named,
+    coordinator::{Coordinator, named},
     entry::Group,
+    request::GroupRequest,
     share::{
         self, Opened, StateError,
         call::{
@@ -19,7 +20,7 @@ use super::{
         },
     },
 };
-use crate::types::TopicId;
+use crate::{coordination::Now, types::TopicId};
 
 type Served<R> = Result<<R as GroupRequest>::Response, Refusal>;
 

@@ -1,12 +1,14 @@
 //! Takes each request about a streams group to that group.
 
 use super::{
-    Actions, Coordinator, GroupRequest, Now,
+    actions::Actions,
     call::Refusal,
-    coordinator::named,
+    coordinator::{Coordinator, named},
     entry::Group,
+    request::GroupRequest,
     streams::{Describe, DescribedGroup, Heartbeat, HeartbeatError, HeartbeatResponse},
 };
+use crate::coordination::Now;
 
 type Served<R> = Result<<R as GroupRequest>::Response, Refusal>;
 

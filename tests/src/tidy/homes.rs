@@ -21,7 +21,7 @@ const HOMES: &[(&str, &[&str])] = &[
     (
         "regex",
         &[
-            "engine/src/group/consumer/search.rs",
+            "engine/src/group/work/search.rs",
             "engine/src/config/client_metrics.rs",
             "engine/src/config/providers.rs",
             "tools/src/pattern.rs",

@@ -6,6 +6,7 @@
 //! comments (an unclosed string) is still checked up to that point.
 
 mod density;
+mod group_parts;
 mod homes;
 mod imports;
 mod licences;
@@ -51,7 +52,7 @@ impl fmt::Display for Finding {
 type Rule = fn(&Source, &mut Vec<Finding>);
 
 /// Every rule over a Rust file, with its short name.
-pub const RULES: [(&str, Rule); 14] = [
+pub const RULES: [(&str, Rule); 15] = [
     ("file-size", sizes::file),
     ("function-size", sizes::function),
     ("line-width", sizes::line),
@@ -64,6 +65,7 @@ pub const RULES: [(&str, Rule); 14] = [
     ("log-import", log_parts::imports),
     ("log-fields", log_parts::fields),
     ("meta-import", meta_parts::imports),
+    ("group-import", group_parts::imports),
     ("package", homes::packages),
     ("error-code", homes::error_codes),
 ];

@@ -3,9 +3,9 @@
 
 use super::{
     super::{
-        State,
         call::Refusal,
         member::{Member, Waits},
+        state::State,
     },
     Context, Group,
 };

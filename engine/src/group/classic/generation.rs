@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use super::{
     super::{
-        State,
         call::{GroupResponse, Joined, JoinedMember, Refusal},
         member::{Member, Waits},
+        state::State,
     },
     Context, Gathering, Group,
 };

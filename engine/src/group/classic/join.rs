@@ -2,14 +2,14 @@
 
 use super::{
     super::{
-        State, Ticket,
         call::{GroupResponse, Join, Refusal},
         member::{Member, Waits},
         memory::Held,
+        state::State,
     },
     Context, Gathering, GivenId, Group,
 };
-use crate::{limits::GROUP_MEMBER_ID_PREFIX_BYTES, types::hyphenated_uuid};
+use crate::{coordination::Ticket, limits::GROUP_MEMBER_ID_PREFIX_BYTES, types::hyphenated_uuid};
 
 impl Group {
     /// Joins, or refuses. The ticket is answered when the next generation is made, or at once where

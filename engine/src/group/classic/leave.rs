@@ -2,9 +2,10 @@
 
 use super::{
     super::{
-        Memory, State,
         call::{Leaver, Refusal},
         member::Waits,
+        memory::Memory,
+        state::State,
     },
     Context, Gathering, Group,
 };

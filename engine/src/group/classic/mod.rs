@@ -19,12 +19,12 @@ mod view;
 use std::collections::BTreeMap;
 
 use super::{
-    State,
     call::{Caller, Refusal},
     context::Context,
     member::Member,
     memory::Held,
     record::StoredGroup,
+    state::State,
 };
 
 /// An id that was given to a client which has not joined with it yet.

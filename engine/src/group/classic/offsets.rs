@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use super::{
     super::{
-        State,
         call::{Caller, Refusal},
         offsets::Use,
+        state::State,
         subscription::Subscription,
     },
     Context, Group,

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use super::{
     super::{
-        State, Ticket,
         call::{Caller, GroupResponse, Opaque, Refusal, Sync, Synced},
         member::Waits,
+        state::State,
     },
     Context, Group,
 };
+use crate::coordination::Ticket;
 
 impl Group {
     /// Takes the assignment of the leader, and gives each member its part once there is one.

@@ -2,10 +2,10 @@
 
 use super::{
     super::{
-        State,
         call::{Described, DescribedMember},
         member::Member,
         record::{self, Record, StoredGroup, StoredMember},
+        state::State,
     },
     Group,
 };

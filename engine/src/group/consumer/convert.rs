@@ -8,7 +8,6 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::{
     super::{
-        Settings,
         call::Refusal,
         classic,
         context::Context,
@@ -23,6 +22,7 @@ use super::{
     Group, Record,
     older::{known_partitions, named_partitions},
 };
+use crate::config::CoordinatorConfig as Settings;
 
 impl Group {
     /// The group that takes over the members of a classic one.

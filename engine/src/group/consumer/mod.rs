@@ -18,7 +18,6 @@ mod subscribe;
 mod tally;
 mod target;
 mod view;
-mod work;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,10 +27,6 @@ use std::{
 use self::{
     protocol::{Consumer, progress_of},
     tally::Tally,
-};
-pub use self::{
-    search::{check_expression, matcher},
-    work::{Done, Work},
 };
 use super::{
     call::{CommitOffsets, Committed, Refusal},

@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use super::{
     super::{
-        Memory,
         context::Context,
-        memory::{Held, names_bytes},
+        memory::{Held, Memory, names_bytes},
         record::consumer::Matches,
     },
     Group, Matched,

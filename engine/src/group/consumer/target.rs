@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::{
     super::{
-        assignor::Assignor, context::Context, members::Assigned, record::consumer::Profile,
-        topics::View,
+        assignor::Assignor, context::Context, record::consumer::Profile, topics::View,
+        work::assign::Assigned,
     },
     Group,
     assign::Inputs,

@@ -4,17 +4,17 @@
 
 use super::{
     super::{
-        State, Ticket,
         call::{
             Caller, GroupResponse, Join, Leaver, Refusal, Sync,
             consumer::{HeartbeatRequest, HeartbeatResponse, epoch},
         },
         classic,
         context::Context,
+        state::State,
     },
     Entry, Group,
 };
-use crate::types::uuid_text;
+use crate::{coordination::Ticket, types::uuid_text};
 
 impl Entry {
     /// Somebody joins by the classic protocol.

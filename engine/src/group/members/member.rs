@@ -4,9 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::{Protocol, Units, assignment_epochs::AssignmentEpochs};
 use crate::group::{
-    Memory,
     call::{Refusal, consumer::epoch},
-    memory::Held,
+    memory::{Held, Memory},
     record::consumer::Phase,
 };
 

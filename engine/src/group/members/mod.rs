@@ -20,13 +20,12 @@ use std::{
 
 use smallvec::SmallVec;
 
-pub use self::targets::{Assign, Assigned};
 pub(super) use self::{
     member::{Member, Progress},
     reconcile::Report,
     targets::Candidate,
 };
-use super::{Memory, State, call::Refusal, context::Context, record::Record};
+use super::{call::Refusal, context::Context, memory::Memory, record::Record, state::State};
 
 /// Partitions or tasks: their indexes by key. No set is empty.
 pub(super) type Units<K> = BTreeMap<K, BTreeSet<i32>>;

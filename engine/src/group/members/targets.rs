@@ -1,10 +1,17 @@
 //! The target assignment. A large one is computed on the compute pool, while the members continue
 //! with the previous one.
 
-use std::{any::Any, fmt, panic::RefUnwindSafe, sync::Arc};
+use std::{any::Any, sync::Arc};
 
 use super::{Members, Protocol, Units};
-use crate::group::{Work, context::Context, record::Record};
+use crate::group::{
+    context::Context,
+    record::Record,
+    work::{
+        Work,
+        assign::{Assign, Assigned},
+    },
+};
 
 /// A member as an assignor sees it.
 #[derive(Clone, Debug)]
@@ -22,40 +29,6 @@ struct Target<P: Protocol> {
     profile: Arc<P::Profile>,
     units: Arc<Units<P::Key>>,
     record: Record,
-}
-
-/// The computation of a group's targets for one of its epochs.
-#[derive(Clone)]
-pub struct Assign(Arc<dyn Fn() -> Assigned + Send + Sync>);
-
-/// The result of an [`Assign`].
-#[derive(Clone)]
-pub struct Assigned {
-    pub(in crate::group) group: String,
-    /// The group keeps the same token for as long as it wants this result.
-    token: Arc<()>,
-    epoch: i32,
-    /// A `Vec<Target<P>>` of the group's protocol.
-    targets: Arc<dyn Any + Send + Sync + RefUnwindSafe>,
-}
-
-impl Assign {
-    pub(in crate::group) fn run(self) -> Assigned {
-        self.0()
-    }
-}
-
-impl fmt::Debug for Assign {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_struct("Assign").finish_non_exhaustive()
-    }
-}
-
-impl fmt::Debug for Assigned {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut out = out.debug_struct("Assigned");
-        out.field("group", &self.group).field("epoch", &self.epoch).finish_non_exhaustive()
-    }
 }
 
 impl<P: Protocol> Members<P> {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     coordination::record::{Reader, Record, RecordError, Writer},
-    group::{assignor::Assignment, call::Opaque},
+    group::{assignor::Assignment, values::Opaque},
     types::TopicId,
 };
 

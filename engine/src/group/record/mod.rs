@@ -11,7 +11,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use super::call::{Committed, Opaque};
+use super::values::{Committed, Opaque};
 use crate::coordination::record::{Reader, Writer};
 pub use crate::coordination::record::{Record, RecordError};
 

@@ -10,7 +10,11 @@ use std::{
 
 use super::record::Share;
 use crate::{
-    group::{KnownTopic, assignor::Assignment, members::Candidate, topics::View},
+    group::{
+        assignor::Assignment,
+        members::Candidate,
+        topics::{KnownTopic, View},
+    },
     types::TopicId,
 };
 

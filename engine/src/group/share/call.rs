@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Snapshot, Token};
 use crate::{
-    group::{State, assignor::Assignment},
+    group::{assignor::Assignment, state::State},
     types::{LeaderEpoch, Offset, TopicId, TopicPartition},
 };
 

@@ -21,7 +21,6 @@ use self::{
     subscriptions::Subscriptions,
 };
 use super::{
-    Done, State,
     assignor::Assignment,
     call::{
         Refusal,
@@ -30,6 +29,8 @@ use super::{
     context::Context,
     members::{Member, Members, Replayed, Report},
     record::{Record, consumer::Epoch},
+    state::State,
+    work::Done,
 };
 use crate::types::{Offset, TopicId, TopicPartition};
 

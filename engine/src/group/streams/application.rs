@@ -6,7 +6,10 @@ use super::{
     layout::{Layout, NotReady},
     topology::Topology,
 };
-use crate::group::{Memory, memory::Held, topics::View};
+use crate::group::{
+    memory::{Held, Memory},
+    topics::View,
+};
 
 /// See the module. It has no tasks before the first [`Application::refresh`].
 #[derive(Debug)]

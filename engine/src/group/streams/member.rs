@@ -8,11 +8,10 @@ use super::{
     size::offsets_bytes,
 };
 use crate::group::{
-    Memory,
     call::{Refusal, consumer::epoch},
     context::Context,
     members::{Member, Members, Protocol, Report},
-    memory::Held,
+    memory::{Held, Memory},
     record::Record,
 };
 

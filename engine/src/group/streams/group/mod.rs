@@ -15,11 +15,11 @@ use super::{
     record::{Inputs, Part, write},
 };
 use crate::group::{
-    Done,
     call::{Leaver, Refusal},
     context::Context,
     members::{Candidate, Members, Replayed},
     record::Record,
+    work::Done,
 };
 
 /// The assignor's cost for each task and reported offset, in the steps of `assign_steps_max`.

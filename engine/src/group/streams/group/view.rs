@@ -2,9 +2,9 @@
 
 use super::Group;
 use crate::group::{
-    State,
     call::consumer::epoch,
     context::Context,
+    state::State,
     streams::{
         DescribedGroup, DescribedMember, EndpointPartitions, Heartbeat, HeartbeatResponse, Status,
         StatusCode, Topology, layout::NotReady,

@@ -4,12 +4,11 @@
 //! on. The answer may come late, or when the group has changed or is gone: what it is worth then is
 //! the group's to say.
 
-use super::{
-    super::{
-        context::Context,
-        members::{Assign, Assigned},
-    },
-    Group,
+pub(super) mod assign;
+pub(super) mod search;
+
+use self::{
+    assign::{Assign, Assigned},
     search::{Found, Search},
 };
 
@@ -49,16 +48,6 @@ impl Done {
         match self {
             Self::Assigned(assigned) => &assigned.group,
             Self::Found(found) => &found.group,
-        }
-    }
-}
-
-impl Group {
-    /// Takes an answer. Members hear of it with their next heartbeats.
-    pub(in super::super) fn take(&mut self, done: Done, context: &mut Context<'_>) {
-        match done {
-            Done::Assigned(assigned) => self.take_assigned(assigned, context),
-            Done::Found(found) => self.take_found(found, context),
         }
     }
 }
