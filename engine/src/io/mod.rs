@@ -69,6 +69,15 @@ pub trait Spawn {
     fn spawn(&self, task: impl Future<Output = ()> + 'static);
     /// As [`Spawn::spawn`], with low shares: zeroing, deletion, read-ahead, retention.
     fn spawn_background(&self, task: impl Future<Output = ()> + 'static);
+    /// As [`Spawn::spawn`], without a separate allocation for `task`. It is only for the data path,
+    /// because the executor is compiled again for each type of task.
+    fn spawn_unboxed(&self, task: impl Future<Output = ()> + 'static) {
+        self.spawn(task);
+    }
+    /// As [`Spawn::spawn_unboxed`], with the shares of [`Spawn::spawn_background`].
+    fn spawn_background_unboxed(&self, task: impl Future<Output = ()> + 'static) {
+        self.spawn_background(task);
+    }
     /// Lets other tasks of this shard run.
     fn yield_now(&self) -> impl Future<Output = ()>;
     /// Runs `work`, which computes long, on another thread; the shard goes on meanwhile. Work that

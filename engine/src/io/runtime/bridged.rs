@@ -25,7 +25,9 @@ use std::{
 
 use glommio::{Latency, LocalExecutor, LocalExecutorBuilder, Placement, Shares, TaskQueueHandle};
 
-use super::{RealEnv, Remote, ShardContext, executor, queues::Class, relay, shard};
+use super::{
+    RealEnv, Remote, ShardContext, executor, queues::Class, relay, shard, tasks::BoxedTask,
+};
 use crate::io::{local::Local, ring::driver::Driver, sys};
 
 /// Shares of the task queues: the data path against zeroing, deletion, read-ahead, retention.
@@ -125,12 +127,7 @@ pub(super) struct Borrowed {
 
 impl Borrowed {
     /// Starts a task on the calling thread, which is that of `local`.
-    pub(super) fn spawn(
-        &self,
-        local: &Rc<Local>,
-        class: Class,
-        task: impl Future<Output = ()> + 'static,
-    ) {
+    pub(super) fn spawn(&self, local: &Rc<Local>, class: Class, task: BoxedTask) {
         let queue = match class {
             Class::Hot => self.hot,
             Class::Background => self.background,

@@ -9,7 +9,12 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use super::{bridged::Borrowed, executor, queues::Class, tasks};
+use super::{
+    bridged::Borrowed,
+    executor,
+    queues::Class,
+    tasks::{self, BoxedTask},
+};
 use crate::io::{Clock, Entropy, Env, Spawn, file::RealDisk, local::Local, sys};
 
 const RANDOM_BYTES: usize = 256;
@@ -46,11 +51,15 @@ impl RealEnv {
     }
 
     /// Starts `task`, which runs to its end or to the shard's.
-    pub(super) fn start(&self, task: impl Future<Output = ()> + 'static, class: Class) {
+    pub(super) fn start(&self, task: BoxedTask, class: Class) {
+        self.start_unboxed(task, class);
+    }
+
+    fn start_unboxed(&self, task: impl Future<Output = ()> + 'static, class: Class) {
         let task = tasks::prepare(self.world.local.clone(), task);
         match &self.world.borrowed {
             None => executor::spawn(&self.world.local, class, task),
-            Some(borrowed) => borrowed.spawn(&self.world.local, class, task),
+            Some(borrowed) => borrowed.spawn(&self.world.local, class, Box::pin(task)),
         }
     }
 }
@@ -93,11 +102,19 @@ impl Entropy for RealEnv {
 
 impl Spawn for RealEnv {
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
-        self.start(task, Class::Hot);
+        self.start(Box::pin(task), Class::Hot);
     }
 
     fn spawn_background(&self, task: impl Future<Output = ()> + 'static) {
-        self.start(task, Class::Background);
+        self.start(Box::pin(task), Class::Background);
+    }
+
+    fn spawn_unboxed(&self, task: impl Future<Output = ()> + 'static) {
+        self.start_unboxed(task, Class::Hot);
+    }
+
+    fn spawn_background_unboxed(&self, task: impl Future<Output = ()> + 'static) {
+        self.start_unboxed(task, Class::Background);
     }
 
     async fn yield_now(&self) {

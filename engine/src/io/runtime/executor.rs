@@ -62,7 +62,7 @@ pub(super) fn start_main(
         main.await;
         end.set(true);
     };
-    env.start(main, Class::Hot);
+    env.start(Box::pin(main), Class::Hot);
     ended
 }
 

@@ -16,6 +16,7 @@ use std::{
     task::{Context, Poll, Wake, Waker},
 };
 
+use super::tasks::BoxedTask;
 use crate::io::{local::Local, port::Port};
 
 /// The waker of one task.
@@ -63,13 +64,8 @@ impl Wake for Relay {
 }
 
 /// Wraps a task that glommio is about to queue, so that it sees only a relay as its waker.
-pub(super) fn relayed(
-    local: Rc<Local>,
-    task: impl Future<Output = ()> + 'static,
-) -> impl Future<Output = ()> + 'static {
+pub(super) fn relayed(local: Rc<Local>, mut task: BoxedTask) -> impl Future<Output = ()> + 'static {
     local.queued_tasks.update(|queued| queued + 1);
-    // Pinned inside the block, the task would take twice its size.
-    let mut task = Box::pin(task);
     async move {
         let task_waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
         let task_key = local.waits.borrow_mut().insert(task_waker);

@@ -3,7 +3,7 @@
 
 use std::{
     future::{Future, poll_fn},
-    pin::pin,
+    pin::{Pin, pin},
     process,
     rc::Rc,
     task::Poll,
@@ -11,6 +11,9 @@ use std::{
 };
 
 use crate::io::local::Local;
+
+/// A task whose type is erased, so that the executors are compiled once for all such tasks.
+pub(super) type BoxedTask = Pin<Box<dyn Future<Output = ()>>>;
 
 /// Ends the process when dropped by a panic.
 pub(in crate::io) struct AbortOnPanic(pub(in crate::io) &'static str);

@@ -26,7 +26,7 @@ pub(crate) fn follow<E: Env>(
     let streams = shared.volume.read_ahead();
     let id = streams.remember(shared, read, max_bytes, is_sequential);
     if is_sequential {
-        shared.env.spawn_background(fill(shared.clone(), file, id));
+        shared.env.spawn_background_unboxed(fill(shared.clone(), file, id));
     }
     if streams.try_start_expiry() {
         shared.env.spawn_background(expire_rounds(shared.volume.clone()));

@@ -81,7 +81,7 @@ fn start_flush_timer<E: Env>(shared: &Rc<Shared<E>>) {
     }
     let shared = shared.clone();
     let env = shared.env.clone();
-    env.spawn(async move {
+    env.spawn_unboxed(async move {
         let since_ns = shared.env.monotonic_ns();
         while let Some(left) = time_to_flush(&shared, since_ns) {
             if left.is_zero() {
@@ -197,7 +197,7 @@ async fn sync_each<E: Env>(env: &E, files: impl Iterator<Item = Rc<FileOf<E>>>) 
     for file in files {
         syncs.left.set(syncs.left.get() + 1);
         let syncs = syncs.clone();
-        env.spawn(async move {
+        env.spawn_unboxed(async move {
             if let Err(error) = file.sync().await {
                 syncs.failure.borrow_mut().get_or_insert(error);
             }

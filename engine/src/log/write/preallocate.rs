@@ -57,7 +57,7 @@ fn start_for<E: Env>(shared: &Rc<Shared<E>>, base: Offset, wanted: Wanted) {
         assert!(!state.status.is_corrupt(), "a corrupt log takes no appends");
         state.tasks.preallocator.start(base);
     }
-    shared.env.spawn(run(shared.clone(), base, wanted));
+    shared.env.spawn_unboxed(run(shared.clone(), base, wanted));
 }
 
 /// Preallocates more of the active segment when the appends come near the end of what is

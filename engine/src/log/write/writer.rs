@@ -40,7 +40,7 @@ pub(crate) fn kick<E: Env>(shared: &Rc<Shared<E>>) {
     let end = shared.state.borrow().tail.end();
     let start = shared.state.borrow_mut().writer.require(end);
     if start {
-        shared.env.spawn(run(shared.clone()));
+        shared.env.spawn_unboxed(run(shared.clone()));
     }
 }
 

@@ -299,7 +299,7 @@ impl<E: Env> Shard<E> {
             Reading::Done(fetched) => self.post_read(to, token, fetched),
             Reading::Cold(begun, cold, aborted) => {
                 let shard = self.clone();
-                self.env().spawn(async move {
+                self.env().spawn_unboxed(async move {
                     let fetched = partition.read_disk(&read, begun, cold, aborted).await;
                     shard.post_read(to, token, fetched);
                 });

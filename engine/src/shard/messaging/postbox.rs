@@ -139,7 +139,7 @@ impl<E: Env> Postbox<E> {
         waiting.push_back(message);
         drop(outbox);
         let postbox = self.clone();
-        self.env.spawn(async move { postbox.empty_outbox(to).await });
+        self.env.spawn_unboxed(async move { postbox.empty_outbox(to).await });
     }
 
     async fn empty_outbox(&self, to: ShardId) {

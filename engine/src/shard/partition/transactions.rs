@@ -248,7 +248,7 @@ impl<E: Env> Partition<E> {
         });
         let Some(partition) = self.table.find(self.id).filter(|_| is_first) else { return };
         let generation = self.producers.borrow().generation;
-        self.context().env().spawn(async move {
+        self.context().env().spawn_unboxed(async move {
             let permit = partition.events.verify(partition.id, producer, &claim).await;
             if partition.producers.borrow().generation == generation {
                 partition.resume(producer, permit.and_then(|it| partition.grant(producer, it)));
