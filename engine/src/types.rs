@@ -3,6 +3,8 @@
 //!
 //! Knows nothing: no I/O, no protocol, no other module.
 
+#[doc(hidden)]
+pub mod lean;
 mod mirror;
 mod set_aside;
 mod tier;

@@ -64,7 +64,9 @@ impl<T: Into<Json>> From<Option<T>> for Json {
 
 impl FromIterator<Json> for Json {
     fn from_iter<I: IntoIterator<Item = Json>>(values: I) -> Self {
-        Self::List(values.into_iter().collect())
+        // With the type erased, all callers share one compiled `collect`.
+        let values: &mut dyn Iterator<Item = Json> = &mut values.into_iter();
+        Self::List(values.collect())
     }
 }
 

@@ -6,7 +6,7 @@ use super::{
     BROKER_DEFINITIONS, BrokerConfig, Origin, SecurityProtocol, broker_definition,
     security::{METRICS_LISTENER, definition, is_of_listeners},
 };
-use crate::text::shown_value;
+use crate::{text::shown_value, types::lean::LeanCollect};
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
 
@@ -33,7 +33,7 @@ impl BrokerConfig {
             .chain(given.clone())
             .filter(|(name, _)| is_of_listeners(name) && (*name != CLIENT_AUTH || is_ssl));
         let own = given.filter_map(|(name, text)| Some((name.strip_prefix(&prefix)?, text)));
-        general.chain(own).map(|(name, text)| (name.to_owned(), text)).collect()
+        general.chain(own).map(|(name, text)| (name.to_owned(), text)).collect_map()
     }
 
     /// The variable `KAFKA_OPTS`, which may name a JAAS file and may have secrets in it.

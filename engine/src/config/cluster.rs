@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     text::{self, FileKind},
-    types::NodeId,
+    types::{NodeId, lean::LeanSort},
 };
 
 pub(super) const VOTERS: &str = "controller.quorum.voters";
@@ -166,7 +166,7 @@ impl ClusterConfig {
             voters
                 .push(parsed.ok_or_else(|| error(VOTERS, &format!("{text} is not ID@HOST:PORT")))?);
         }
-        voters.sort();
+        voters.lean_sort();
         match voters.windows(2).find(|pair| pair[0].0 == pair[1].0) {
             Some(pair) => Err(error(VOTERS, &format!("node {} is listed twice", pair[0].0.0))),
             None => Ok(voters),

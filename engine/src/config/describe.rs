@@ -16,7 +16,7 @@ use super::{
     topic::{check, fallback},
     topic_table::TOPIC_DEFINITIONS,
 };
-use crate::types::NodeId;
+use crate::types::{NodeId, lean::LeanSort};
 
 /// Where a value holds from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl BrokerConfig {
     pub fn describe(&self, node: NodeId, wanted: impl Fn(&str) -> bool) -> Vec<Entry> {
         let rows = BROKER_DEFINITIONS.iter().chain(ACCEPTED_DEFINITIONS);
         let mut rows: Vec<_> = rows.filter(|definition| wanted(definition.name)).collect();
-        rows.sort_by_key(|definition| definition.name);
+        rows.lean_sort_by_key(|definition| definition.name);
         let known = rows.into_iter().map(|definition| self.entry(definition, node));
         let is_other = |name: &str| wanted(name) && broker_definition(name).is_none();
         let changed = self.dynamic().all.keys().chain(self.dynamic().own.keys());

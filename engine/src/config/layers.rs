@@ -7,7 +7,10 @@ use super::{
     properties,
     source::Written,
 };
-use crate::text::{hide_if_secret, split_setting};
+use crate::{
+    text::{hide_if_secret, split_setting},
+    types::lean::LeanSort,
+};
 
 /// The value that wins for each name, in the order in which they were written.
 pub(super) fn collect(
@@ -24,7 +27,7 @@ pub(super) fn collect(
     }
     // Sorted, so that messages do not depend on the system's order.
     let mut variables = sources.environment.clone();
-    variables.sort();
+    variables.lean_sort();
     if kafka_variables == KafkaVariables::Read {
         environment::add_kafka_settings(&variables, &mut all);
     }

@@ -37,7 +37,7 @@ use crate::{
     meta::{CLUSTER_METADATA, NewTopic, Stopped, partition_metadata},
     planted::{Bug, is_planted},
     txn::TRANSACTION_STATE_TOPIC,
-    types::{LeaderEpoch, TopicId},
+    types::{LeaderEpoch, TopicId, lean::LeanCollect},
 };
 
 /// What is said of a topic whose record could not be written.
@@ -120,7 +120,7 @@ impl Import {
         let configs = KEEP_ALL.into_iter().chain(given).map(|it| (it.0.into(), Some(it.1.into())));
         let topic = NewTopic {
             partitions: count,
-            configs: configs.collect(),
+            configs: configs.collect_map(),
             ..NewTopic::with_defaults(name)
         };
         let id = self.node.admit(&topic)?;

@@ -14,7 +14,7 @@ use crate::{
     batch::Header,
     error::Result,
     log::inspect::Verified,
-    types::{LeaderEpoch, Offset},
+    types::{LeaderEpoch, Offset, lean::LeanSort},
 };
 
 /// How far a replica got.
@@ -62,7 +62,7 @@ pub(super) fn choose(name: &str, replicas: &[Replica]) -> Result<Verified> {
         return only.verify(only.noted_end());
     }
     let mut extents = replicas.iter().map(Extent::of).collect::<Result<Vec<_>>>()?;
-    extents.sort_by_key(|it| Reverse((it.epoch, it.end)));
+    extents.lean_sort_by_key(|it| Reverse((it.epoch, it.end)));
     let mut longest = extents.first().expect("a partition has a replica");
     let mut agreeing = vec![longest];
     for other in &extents[1..] {
@@ -101,7 +101,7 @@ fn fullest_first<'a>(replicas: Vec<&'a Extent<'a>>) -> Result<Vec<&'a Extent<'a>
     let shared = replicas.iter().map(|it| it.start).max().unwrap_or_default();
     let count = |it: &'a Extent<'a>| Ok((it.records_from(shared)?, it));
     let mut counted = replicas.into_iter().map(count).collect::<Result<Vec<_>>>()?;
-    counted.sort_by_key(|(records, it)| (Reverse((*records, it.records)), it.start));
+    counted.lean_sort_by_key(|(records, it)| (Reverse((*records, it.records)), it.start));
     Ok(counted.into_iter().map(|(_, it)| it).collect())
 }
 

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::{Overrides, Rule, topic_definition};
+use crate::{
+    config::{Overrides, Rule, topic_definition},
+    types::lean::LeanCollect,
+};
 
 /// The topic settings that move to another cluster with the records. The others, such as flushing,
 /// replication and tiering, depend on the cluster.
@@ -51,7 +54,7 @@ pub(super) fn cluster_defaults(brokers: &BTreeMap<String, Overrides>) -> Overrid
         let is_shared = brokers.values().filter_map(|it| it.get(synonym)).all(|it| it == value);
         is_shared.then(|| ((*name).to_owned(), value.clone()))
     };
-    PORTABLE_SETTINGS.iter().filter_map(default).collect()
+    PORTABLE_SETTINGS.iter().filter_map(default).collect_map()
 }
 
 /// What becomes of the settings that a topic had in Kafka.

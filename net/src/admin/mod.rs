@@ -19,12 +19,7 @@ use std::{
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use millrace_engine::config::METRICS_LISTENER;
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    runtime,
-    sync::oneshot,
-    time,
-};
+use tokio::{runtime, sync::oneshot, time};
 
 use self::message::Client;
 pub(crate) use self::message::{Credentials, Reply, Request, Response, Status};
@@ -32,7 +27,7 @@ use crate::limits::{
     ACCEPT_PAUSE, METRICS_CLIENTS, METRICS_DEADLINE, METRICS_HEADERS, METRICS_REQUEST_BYTES,
     REPORT_INTERVAL,
 };
-use crate::security::{audit, tls};
+use crate::security::{audit, tls, transport::Transport};
 
 /// The pages of a server. Both methods run on its only thread, so they must not wait.
 pub(crate) trait Site: Send + Sync {
@@ -137,7 +132,9 @@ async fn open(
     tls: Option<Arc<tls::Context>>,
     site: Arc<dyn Site>,
 ) {
-    let Some(tls) = tls else { return serve(stream, Client { address, user: None }, site).await };
+    let Some(tls) = tls else {
+        return serve(Box::new(stream), Client { address, user: None }, site).await;
+    };
     let refuse = |reason: &str| audit::failed_login(METRICS_LISTENER, address, None, reason);
     let stream = match tokio_rustls::TlsAcceptor::from(tls.server_config()).accept(stream).await {
         Ok(stream) => Box::new(stream),
@@ -153,7 +150,7 @@ async fn open(
     }
 }
 
-async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, client: Client, site: Arc<dyn Site>) {
+async fn serve(stream: Transport, client: Client, site: Arc<dyn Site>) {
     let service = service_fn(move |request| {
         let reply = message::ask(&*site, &client, &request);
         async { Ok::<_, Infallible>(message::encode(reply.response().await)) }

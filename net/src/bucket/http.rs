@@ -21,11 +21,10 @@ use object_store::{
         HttpResponse, HttpResponseBody, HttpService,
     },
 };
-use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::{
     limits::{BUCKET_CONNECT_TIMEOUT, BUCKET_CONNECTION_IDLE},
-    security::tls::Https,
+    security::{tls::Https, transport::Transport},
 };
 
 type Connection = SendRequest<HttpRequestBody>;
@@ -77,16 +76,14 @@ impl Client {
         let socket = tokio::net::TcpStream::connect((host, port)).await?;
         socket.set_nodelay(true)?;
         if !is_secure {
-            return handshake(socket).await;
+            return handshake(Box::new(socket)).await;
         }
         let https = self.https.get_or_init(|| Https::load(None)).as_ref().map_err(Clone::clone)?;
         handshake(Box::new(Box::pin(https.connect(host, socket)).await?)).await
     }
 }
 
-async fn handshake(
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-) -> Result<Connection, Failure> {
+async fn handshake(stream: Transport) -> Result<Connection, Failure> {
     let (connection, driver) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(driver);
     Ok(connection)

@@ -4,7 +4,10 @@
 
 use std::{collections::BTreeMap, time::Instant};
 
-use millrace_engine::types::TopicId;
+use millrace_engine::types::{
+    TopicId,
+    lean::{LeanCollect, LeanSort},
+};
 
 use super::error::ClientError;
 use crate::wire::{
@@ -122,9 +125,9 @@ impl Cluster {
     /// Builds the metadata from a `response` that was received at `now`.
     #[must_use]
     pub fn of(response: MetadataResponse, now: Instant) -> Self {
-        let brokers = response.brokers.iter().map(broker).map(|it| (it.node_id, it)).collect();
+        let brokers = response.brokers.iter().map(broker).map(|it| (it.node_id, it)).collect_map();
         let topics =
-            response.topics.into_iter().map(topic).map(|it| (it.name.clone(), it)).collect();
+            response.topics.into_iter().map(topic).map(|it| (it.name.clone(), it)).collect_map();
         Self {
             cluster_id: response.cluster_id.map(|id| id.into_string()),
             controller_id: response.controller_id,
@@ -181,7 +184,7 @@ fn broker(answer: &MetadataResponseBroker) -> Broker {
 
 fn topic(answer: MetadataResponseTopic) -> TopicInfo {
     let mut partitions: Vec<_> = answer.partitions.into_iter().map(partition).collect();
-    partitions.sort_by_key(|info| info.partition);
+    partitions.lean_sort_by_key(|info| info.partition);
     TopicInfo {
         name: answer.name.map(|name| name.into_string()).unwrap_or_default(),
         topic_id: typed::topic_id(answer.topic_id),

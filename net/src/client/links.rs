@@ -261,6 +261,17 @@ impl Links {
         deadline: Instant,
         mut attempt: impl FnMut(&mut Self) -> Result<T>,
     ) -> Result<T> {
+        let mut value = None;
+        self.retry_erased(deadline, &mut |links| attempt(links).map(|it| value = Some(it)))?;
+        Ok(value.expect("the last attempt has succeeded"))
+    }
+
+    /// The loop of [`Links::retry`], which is compiled once for all callers.
+    fn retry_erased(
+        &mut self,
+        deadline: Instant,
+        attempt: &mut dyn FnMut(&mut Self) -> Result<()>,
+    ) -> Result<()> {
         let mut backoff = Backoff::new(self.config.retry_backoff_ms);
         let mut told = self.on_long_retry;
         loop {

@@ -12,7 +12,10 @@ use std::{
     time::Duration,
 };
 
-use millrace_engine::io::{Clock, buf::Chain};
+use millrace_engine::{
+    io::{Clock, buf::Chain},
+    types::lean::LeanSort,
+};
 
 use super::{Connections, Queued, Shared};
 use crate::limits;
@@ -223,7 +226,7 @@ impl Connections {
         let holders = self.living().filter(|one| usage(one).bytes() > 0);
         let ranked = holders.filter_map(|one| rank(&one).map(|rank| (rank, one)));
         let mut ranked: Vec<_> = ranked.collect();
-        ranked.sort_by(|(one, _), (other, _)| one.cmp(other));
+        ranked.lean_sort_by(|(one, _), (other, _)| one.cmp(other));
         let mut left_bytes = excess_bytes;
         for (_, one) in ranked {
             if left_bytes == 0 {

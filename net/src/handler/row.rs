@@ -142,19 +142,22 @@ async fn decode<'a, Q: Decode<'a> + Decoded>(
     call: &Call<'a>,
     factor: usize,
 ) -> Option<(Q, Option<Permit>)> {
-    let body_bytes = call.body.remaining();
-    let mut permit = if body_bytes > limits::DECODED_AT_ONCE_BYTES {
-        let reserve = call.broker.decoded.reserve(factor * body_bytes);
-        // Who has left keeps no place in the line, nor the request in it.
-        Some(race(reserve, call.closed.wait()).await?)
-    } else {
-        None
-    };
+    let mut permit = reserve(call, factor).await?;
     let request = call.decoded(Q::read(call.body, call.header.version))?;
     if let Some(permit) = &mut permit {
-        permit.shrink_to(body_bytes + request.held_bytes());
+        permit.shrink_to(call.body.remaining() + request.held_bytes());
     }
     Some((request, permit))
+}
+
+/// The memory for decoding the body, unless it is short. `None` if the client has left.
+async fn reserve(call: &Call<'_>, factor: usize) -> Option<Option<Permit>> {
+    let body_bytes = call.body.remaining();
+    if body_bytes <= limits::DECODED_AT_ONCE_BYTES {
+        return Some(None);
+    }
+    // A client that has left keeps no place in the queue.
+    race(call.broker.decoded.reserve(factor * body_bytes), call.closed.wait()).await.map(Some)
 }
 
 fn encode(call: &Call<'_>, mut response: impl Message + Throttled + ErrorCodes) -> Option<Chain> {

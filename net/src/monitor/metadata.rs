@@ -17,7 +17,7 @@ use millrace_engine::{
     notice::{Level, RateLimit},
     quota::{Entity, Quotas},
     text::shown_value,
-    types::NodeId,
+    types::{NodeId, lean::LeanCollect},
 };
 
 use super::lock;
@@ -225,9 +225,12 @@ impl ChangeLog {
     fn compare_quotas(&mut self, before: &Quotas, after: &Quotas) {
         let as_settings = |quotas: &Quotas, entity: &Entity| -> Overrides {
             let values = quotas.of(entity.as_deref());
-            values.iter().map(|(key, value)| (key.name().to_owned(), value.to_string())).collect()
+            values
+                .iter()
+                .map(|(key, value)| (key.name().to_owned(), value.to_string()))
+                .collect_map()
         };
-        let entities: BTreeSet<_> = before.iter().chain(after.iter()).map(|it| it.0).collect();
+        let entities: BTreeSet<_> = before.iter().chain(after.iter()).map(|it| it.0).collect_set();
         for entity in entities {
             if before.of(entity.as_deref()) != after.of(entity.as_deref()) {
                 let (old, new) = (as_settings(before, entity), as_settings(after, entity));

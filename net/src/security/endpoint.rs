@@ -8,10 +8,9 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Request, Uri, body::Bytes, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
 use millrace_engine::text::{self, FileKind};
-use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::Zeroizing;
 
-use super::{Result, Settings, jaas::LoginModule, settings::read_file, tls};
+use super::{Result, Settings, jaas::LoginModule, settings::read_file, tls, transport::Transport};
 use crate::limits::{IDENTITY_PROVIDER_TIMEOUT, SECURITY_FILE_BYTES_MAX};
 
 type Outcome = Result<Bytes, Box<dyn Error + Send + Sync>>;
@@ -79,7 +78,7 @@ fn call(uri: &Uri, tls: Option<&tls::Context>, form: Option<&Form>) -> Outcome {
     let port = uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
     let work = Box::pin(async {
         let socket = tokio::net::TcpStream::connect((host, port)).await?;
-        let Some(tls) = tls else { return exchange(socket, request).await };
+        let Some(tls) = tls else { return exchange(Box::new(socket), request).await };
         let connector = tokio_rustls::TlsConnector::from(tls.client_config());
         let stream = connector.connect(tls::server_name(host)?, socket).await;
         let advice = "a trust store for this URL is an option inside sasl.jaas.config";
@@ -92,10 +91,7 @@ fn call(uri: &Uri, tls: Option<&tls::Context>, form: Option<&Form>) -> Outcome {
     outcome?
 }
 
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    request: Request<Full<Bytes>>,
-) -> Outcome {
+async fn exchange(stream: Transport, request: Request<Full<Bytes>>) -> Outcome {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
     let response = sender.send_request(request).await?;

@@ -35,6 +35,7 @@ mod settings;
 pub mod tls;
 mod token_key;
 mod token_source;
+pub(crate) mod transport;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

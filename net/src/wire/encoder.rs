@@ -251,13 +251,22 @@ impl Encoder {
     fn frame<F: Frame>(&mut self, frame: &F) -> Result<Chain, EncodeError> {
         let mut size = Counter::default();
         frame.write(&mut size);
-        if let Some(failure) = size.failure {
+        self.begin_frame(&mut size)?;
+        frame.write(self);
+        self.end_frame(&size)
+    }
+
+    fn begin_frame(&mut self, size: &mut Counter) -> Result<(), EncodeError> {
+        if let Some(failure) = size.failure.take() {
             return Err(failure);
         }
         let length = i32::try_from(size.bytes).map_err(|_| EncodeError::TooLong)?;
         self.wanted_bytes = size.bytes - size.linked_bytes + LENGTH_BYTES;
         self.i32(length);
-        frame.write(self);
+        Ok(())
+    }
+
+    fn end_frame(&mut self, size: &Counter) -> Result<Chain, EncodeError> {
         self.end_run();
         let chain = std::mem::take(&mut self.chain);
         match self.failure.take() {

@@ -24,7 +24,8 @@ pub(crate) use kafka_wire_core::{TaggedField, TaggedFields};
 use millrace_engine::types::TopicId;
 
 use super::{
-    Cursor, Decode, DecodeError, EncodeError, Message, Request, Sink, cursor::TAGS_CAP, message_api,
+    ApiId, Cursor, Decode, DecodeError, EncodeError, Message, Request, Sink, cursor::TAGS_CAP,
+    message_api,
 };
 
 /// Longest request body off the hot path, in bytes: some 10,000 topics with long names.
@@ -89,19 +90,27 @@ fn allow_null_metrics(push: &mut [u8]) {
     }
 }
 
-fn read<T: KafkaDecode + Message>(
+fn decoder(
     mut cursor: Cursor<'_>,
-    version: i16,
+    api: ApiId,
     limits: DecodeLimits,
-) -> Result<(T, usize), DecodeError> {
+) -> Result<Decoder, DecodeError> {
     if cursor.remaining() > limits.max_frame_bytes {
         return Err(DecodeError::Length);
     }
     let mut body = cursor.gather()?;
-    if T::API == super::ApiId::PushTelemetry {
+    if api == ApiId::PushTelemetry {
         allow_null_metrics(&mut body);
     }
-    let mut decoder = Decoder::new(Bytes::from(body), limits).map_err(decode_error)?;
+    Decoder::new(Bytes::from(body), limits).map_err(decode_error)
+}
+
+fn read<T: KafkaDecode + Message>(
+    cursor: Cursor<'_>,
+    version: i16,
+    limits: DecodeLimits,
+) -> Result<(T, usize), DecodeError> {
+    let mut decoder = decoder(cursor, T::API, limits)?;
     let message = T::decode(&mut decoder, ApiVersion::new(version)).map_err(decode_error)?;
     Ok((message, decoder.remaining()))
 }
@@ -120,15 +129,40 @@ fn decode_error(error: kafka_wire_core::DecodeError) -> DecodeError {
     }
 }
 
-fn write<T: KafkaEncode, S: Sink>(message: &T, out: &mut S, version: i16) {
+/// `KafkaEncode` as a trait object, so that [`write()`] is compiled once for all messages.
+trait Encodable {
+    fn length(&self, version: ApiVersion) -> Result<usize, kafka_wire_core::EncodeError>;
+
+    fn append_to(
+        &self,
+        bytes: &mut BytesMut,
+        version: ApiVersion,
+    ) -> Result<usize, kafka_wire_core::EncodeError>;
+}
+
+impl<T: KafkaEncode> Encodable for T {
+    fn length(&self, version: ApiVersion) -> Result<usize, kafka_wire_core::EncodeError> {
+        self.encoded_len(version)
+    }
+
+    fn append_to(
+        &self,
+        bytes: &mut BytesMut,
+        version: ApiVersion,
+    ) -> Result<usize, kafka_wire_core::EncodeError> {
+        self.encode_into(bytes, version)
+    }
+}
+
+fn write<S: Sink>(message: &dyn Encodable, out: &mut S, version: i16) {
     let version = ApiVersion::new(version);
-    let length = match message.encoded_len(version) {
+    let length = match message.length(version) {
         Ok(length) => length,
         Err(error) => return out.fail(encode_error(&error)),
     };
     out.put_made(length, || {
         let mut bytes = BytesMut::with_capacity(length);
-        message.encode_into(&mut bytes, version).map_err(|error| encode_error(&error))?;
+        message.append_to(&mut bytes, version).map_err(|error| encode_error(&error))?;
         Ok(bytes.freeze())
     });
 }

@@ -40,7 +40,6 @@ const HOMES: &[(&str, &[&str])] = &[
             "engine/src/shard/delivery/session.rs",
             "engine/src/shard/transactions/markers.rs",
             "net/src/handler/shared/fan_out.rs",
-            "net/src/handler/shared/metadata_commands.rs",
             "net/src/broker/replay.rs",
             "engine/src/cluster/quorum/store.rs",
             "engine/src/log/recovery/journal.rs",
@@ -157,6 +156,7 @@ const HTTP: &[&str] = &[
     "net/src/bucket/",
     "net/src/security/endpoint.rs",
     "net/src/security/tls/https.rs",
+    "net/src/security/transport.rs",
 ];
 
 /// Commands, and what is a flag of one wherever it is defined.

@@ -6,6 +6,8 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
+use millrace_engine::types::lean::LeanSort;
+
 use super::layout::{Assignment, Partition, Sizes};
 
 /// A move must gain more than the mean load divided by this, so that growing logs cause no churn.
@@ -69,7 +71,7 @@ impl<'a> BytePlanner<'a> {
     /// Moves replicas of these partitions. `present` is where the replicas are now.
     pub fn balance(mut self, partitions: &[Partition], present: &Assignment) -> Assignment {
         let mut largest_first: Vec<_> = partitions.iter().collect();
-        largest_first.sort_by_key(|id| Reverse(self.weights.get(*id)));
+        largest_first.lean_sort_by_key(|id| Reverse(self.weights.get(*id)));
         for stage in [Stage::Planned, Stage::TowardsMean, Stage::Any] {
             let mut improve = |id: &Partition| self.improve(id, &present[id], stage);
             while largest_first.iter().filter(|id| improve(id)).count() > 0 {}

@@ -11,6 +11,7 @@ use std::{
 use millrace_engine::{
     config::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS},
     limits::NODE_ID_STEP,
+    types::lean::LeanCollect,
 };
 use millrace_net::client::{
     admin::{Admin, AlterOp, ClusterDescription, ConfigEntry, Reassignments, Resource},
@@ -65,7 +66,7 @@ impl Layout {
         let online = cluster.brokers.into_iter().map(|broker| (broker.node_id, (broker, true)));
         let fenced = fenced.into_iter().map(|broker| (broker.node_id, (broker, false)));
         let mut nodes = BTreeMap::<i32, Node>::new();
-        for (id, (broker, is_online)) in online.chain(fenced).collect::<BTreeMap<_, _>>() {
+        for (id, (broker, is_online)) in online.chain(fenced).collect_map() {
             match nodes.get_mut(&(id % NODE_ID_STEP)).filter(|it| it.broker.host == broker.host) {
                 Some(node) => node.listed_as.push(id),
                 None => {
@@ -143,7 +144,7 @@ impl Layout {
     /// The racks of the brokers that can take new replicas.
     pub fn usable(&self) -> BTreeMap<i32, Option<String>> {
         let usable = self.nodes.iter().filter(|(_, it)| it.is_online && !it.is_decommissioned);
-        usable.map(|(id, node)| (*id, node.broker.rack.clone())).collect()
+        usable.map(|(id, node)| (*id, node.broker.rack.clone())).collect_map()
     }
 
     /// The replicas that each partition has once its reassignment, if any, has ended.
@@ -155,7 +156,7 @@ impl Layout {
             }
             (partition.clone(), replicas)
         };
-        self.partitions.iter().map(of).collect()
+        self.partitions.iter().map(of).collect_map()
     }
 
     /// Fails for a topic that the cluster does not have.

@@ -1,6 +1,7 @@
 //! `millrace cluster log-dirs`: what `kafka-log-dirs.sh` tells, for people as a table.
 
 use clap::Args;
+use millrace_engine::types::lean::LeanSort;
 use millrace_net::client::admin::{LogDir, LogSize};
 
 use super::layout::list;
@@ -57,7 +58,7 @@ impl LogDirs {
             let mut dirs = admin.log_dirs(id)?;
             for dir in &mut dirs {
                 dir.logs.retain(|log| self.topic.is_empty() || self.topic.contains(&log.topic));
-                dir.logs.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+                dir.logs.lean_sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
             }
             brokers.push((id, dirs));
         }

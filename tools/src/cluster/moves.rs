@@ -8,6 +8,7 @@ use std::{
 
 use clap::Args;
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::admin::Admin;
 
 use super::{
@@ -83,7 +84,7 @@ impl Plan {
     }
 
     pub fn targets(&self) -> Assignment {
-        self.moves.iter().map(|(id, _, to, _)| (id.clone(), to.clone())).collect()
+        self.moves.iter().map(|(id, _, to, _)| (id.clone(), to.clone())).collect_map()
     }
 
     pub fn json(&self) -> Json {
@@ -131,7 +132,7 @@ pub fn number(count: impl TryInto<i64>) -> Json {
 
 /// Starts moving the partitions. The error names those that were refused.
 pub fn start(admin: &mut Admin, targets: &Assignment) -> Outcome {
-    let targets = targets.iter().map(|(id, to)| (id.clone(), Some(to.clone()))).collect();
+    let targets = targets.iter().map(|(id, to)| (id.clone(), Some(to.clone()))).collect_map();
     let refused = admin.reassign(&targets)?;
     let Some(error) = refused.values().next() else { return Ok(()) };
     let names = some_names(&refused.keys().collect::<Vec<_>>());

@@ -7,6 +7,8 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
+use millrace_engine::types::lean::LeanSort;
+
 use super::layout::{Assignment, Partition};
 
 /// How many replicas, or preferred leaders, each broker has.
@@ -124,7 +126,8 @@ impl Planner {
             let mut worst_first: Vec<_> = (0..replicas.len()).rev().collect();
             let exists = |at: &usize| planner.present[id].contains(&replicas[*at]);
             worst_first.retain(|at| may_copy || !exists(at));
-            worst_first.sort_by_key(|at| Reverse(planner.cost(&id.0, replicas, replicas[*at])));
+            worst_first
+                .lean_sort_by_key(|at| Reverse(planner.cost(&id.0, replicas, replicas[*at])));
             worst_first.into_iter().any(|at| {
                 let old = replicas.remove(at);
                 planner.load.add(&id.0, old, -1);

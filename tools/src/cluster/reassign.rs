@@ -8,6 +8,7 @@ use std::{
 };
 
 use clap::{ArgGroup, Args};
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::admin::Admin;
 
 use super::{
@@ -89,7 +90,7 @@ impl Reassign {
         let mut admin = self.administration.connect()?;
         let layout = Layout::read(&mut admin)?;
         let file = file.unwrap_or_else(|| {
-            let assignment = layout.moving.keys().map(|id| (id.clone(), Vec::new())).collect();
+            let assignment = layout.moving.keys().map(|id| (id.clone(), Vec::new())).collect_map();
             PlanFile { assignment, ..PlanFile::default() }
         });
         let mut session = Session { admin, layout, output: Output::new() };
@@ -155,7 +156,7 @@ impl Reassign {
     fn execute(&self, session: &mut Session, file: &PlanFile) -> Outcome {
         let Session { admin, layout, output } = session;
         let targets = file.assignment.iter().map(|(id, to)| (id.clone(), layout.nodes_of(to)));
-        let targets: Assignment = targets.collect();
+        let targets: Assignment = targets.collect_map();
         let present = plan_file::format(&self.check(layout, &targets)?);
         output.line(&format!("Current partition replica assignment\n\n{present}\n"))?;
         output.line("Save this to use as the --reassignment-json-file option during rollback")?;
@@ -223,7 +224,8 @@ impl Reassign {
         let Session { admin, layout, output } = session;
         let active: Vec<_> =
             file.assignment.keys().filter(|id| layout.moving.contains_key(*id)).collect();
-        let refused = admin.reassign(&active.iter().map(|id| ((*id).clone(), None)).collect())?;
+        let refused =
+            admin.reassign(&active.iter().map(|id| ((*id).clone(), None)).collect_map())?;
         if let Some(error) = refused.values().next() {
             let names = some_names(&refused.keys().collect::<Vec<_>>());
             return Err(Failure::line(format!(

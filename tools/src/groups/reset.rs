@@ -6,6 +6,7 @@ use std::{
 };
 
 use clap::Args;
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::{
     admin::{Admin, GroupKind, OffsetSpec},
     group::{Committed, Offsets, Partitions},
@@ -228,7 +229,7 @@ impl ResetOffsets {
 
 fn commit(admin: &mut Admin, group: &str, choice: KindChoice, places: &TargetOffsets) -> Outcome {
     let offsets: Offsets =
-        places.iter().map(|(place, offset)| (place.clone(), Committed::at(*offset))).collect();
+        places.iter().map(|(place, offset)| (place.clone(), Committed::at(*offset))).collect_map();
     let refused = match inactive_kind(admin, group, choice)? {
         GroupKind::Share => admin.alter_share_offsets(group, &offsets)?,
         _ => admin.alter_group_offsets(group, &offsets)?,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use millrace_engine::types::lean::LeanSort;
 use millrace_net::client::{
     admin::{Admin, GroupDetails, GroupKind, GroupMember, OffsetSpec},
     group::Partitions,
@@ -37,7 +38,7 @@ pub fn rows(admin: &mut Admin, details: &GroupDetails) -> Outcome<Vec<Row>> {
     let progress = admin.group_progress(&group.group_id, details.kind)?;
     let committed = progress.offsets();
     let mut members: Vec<(usize, &GroupMember)> = group.members.iter().enumerate().collect();
-    members.sort_by_key(|(_, member)| std::cmp::Reverse(member.partitions.len()));
+    members.lean_sort_by_key(|(_, member)| std::cmp::Reverse(member.partitions.len()));
     let mut places: Vec<(PartitionKey, Option<usize>)> = Vec::new();
     for (at, member) in members {
         places.extend(member.partitions.iter().map(|place| (place.clone(), Some(at))));

@@ -5,7 +5,6 @@ mod restore;
 mod set_aside;
 
 use std::{
-    collections::BTreeSet,
     io::{self, BufWriter, Write},
     path::{Path, PathBuf},
 };
@@ -17,6 +16,7 @@ use millrace_engine::{
         inspect::{self, Stats},
         is_journal_name,
     },
+    types::lean::LeanCollect,
 };
 
 use crate::{
@@ -117,8 +117,9 @@ impl Partitions {
 /// Says which log directories have records that may not be in their segments yet. The `paths` lie
 /// so many levels below their log directories.
 fn warn_of_journals(paths: &[PathBuf], levels: usize) {
-    let log_dir = |path: &PathBuf| Some(path.canonicalize().ok()?.ancestors().nth(levels)?.into());
-    for dir in paths.iter().filter_map(log_dir).collect::<BTreeSet<PathBuf>>() {
+    let log_dir =
+        |path: &PathBuf| Some(path.canonicalize().ok()?.ancestors().nth(levels)?.to_path_buf());
+    for dir in paths.iter().filter_map(log_dir).collect_set() {
         let names = ReadOnlyDisk::wait(ReadOnlyDisk.list(&dir)).unwrap_or_default();
         if names.iter().any(|name| is_journal_name(name)) {
             millrace_engine::notice!(

@@ -11,6 +11,7 @@ use clap::Subcommand;
 use millrace_engine::{
     io::file::ReadOnlyDisk,
     log::inspect::set_aside::{Entry, Reader},
+    types::lean::LeanSort,
 };
 
 use super::{at, look, restore::Restore};
@@ -126,7 +127,7 @@ fn print(entries: &[Entry], json: bool) -> Outcome {
 
 fn discard(paths: &[PathBuf], is_confirmed: bool) -> Outcome {
     let mut entries = paths.iter().map(|path| entry_at(path)).collect::<Outcome<Vec<_>>>()?;
-    entries.sort_by(|one, other| one.path.cmp(&other.path));
+    entries.lean_sort_by(|one, other| one.path.cmp(&other.path));
     entries.dedup_by(|one, other| one.path == other.path);
     if !is_confirmed {
         let _reported_by_the_question = print(&entries, false);

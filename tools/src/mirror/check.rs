@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-use millrace_engine::types::TopicId;
+use millrace_engine::types::{TopicId, lean::LeanCollect};
 use millrace_net::{
     client::{
         admin::{
@@ -309,7 +309,7 @@ impl Report {
                 .describe_credentials(None)?
                 .into_iter()
                 .map(|it| (it.user, it.mechanism))
-                .collect())
+                .collect_set())
         };
         let ours = users(target)?;
         for (user, mechanism) in users(source)?.difference(&ours) {

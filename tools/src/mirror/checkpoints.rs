@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::{
     admin::{Admin, MirroredTopic, Mirrors},
     group::Committed,
@@ -106,13 +107,14 @@ pub fn read(target: &mut Admin, mirrors: &Mirrors) -> Outcome<BTreeMap<Key, Chec
         let copy = copy_name(mirrors.topics.get(&*key.0)?);
         Some((key, Checkpoint::decode(&committed, &copy)?))
     });
-    Ok(decoded.collect())
+    Ok(decoded.collect_map())
 }
 
 /// Stores checkpoints, each with its [`copy_name`].
 pub fn write(target: &mut Admin, checkpoints: &[(Key, Arc<str>, Checkpoint)]) -> Outcome {
     for some in checkpoints.chunks(PARTITIONS_PER_COMMIT) {
-        let offsets = some.iter().map(|(key, copy, it)| (key.clone(), it.encode(copy))).collect();
+        let offsets =
+            some.iter().map(|(key, copy, it)| (key.clone(), it.encode(copy))).collect_map();
         if let Some((_, error)) = target.alter_group_offsets(GROUP, &offsets)?.pop_first() {
             return Err(error.during(&format!("group {GROUP}")).into());
         }

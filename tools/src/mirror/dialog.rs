@@ -28,9 +28,16 @@ pub fn list(lines: impl IntoIterator<Item = String>) {
 /// The first few of `names`, and the number of the others.
 pub fn some_of(names: impl IntoIterator<Item = impl ToString>) -> String {
     let mut names = names.into_iter();
-    let shown =
-        Vec::from_iter(names.by_ref().take(NAMES_SHOWN).map(|it| it.to_string())).join(", ");
-    match names.count() {
+    let shown = joined(&mut names.by_ref().take(NAMES_SHOWN).map(|it| it.to_string()));
+    with_rest(shown, names.count())
+}
+
+fn joined(names: &mut dyn Iterator<Item = String>) -> String {
+    Vec::from_iter(names).join(", ")
+}
+
+fn with_rest(shown: String, rest: usize) -> String {
+    match rest {
         0 => shown,
         more => format!("{shown} and {more} more"),
     }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use millrace_engine::types::TopicId;
+use millrace_engine::types::{TopicId, lean::LeanCollect};
 use millrace_net::client::{
     admin::{Admin, MirrorState, MirrorSupport, MirroredTopic, Mirrors},
     cluster::{Cluster, TopicInfo},
@@ -122,7 +122,7 @@ impl Inventory {
             origin.is_some_and(|it| self.source_id().is_none_or(|id| id == it.cluster_id))
         });
         let names = originals.chain(copies.map(|it| it.0)).chain(selection.named());
-        names.filter(|it| selection.contains(it)).map(|it| (&**it, self.status(it))).collect()
+        names.filter(|it| selection.contains(it)).map(|it| (&**it, self.status(it))).collect_map()
     }
 
     /// The number of partitions that `topic` has on the source.
@@ -210,5 +210,5 @@ pub fn tombstone_retentions(
         });
         (topic, retention_ms)
     });
-    Ok(retentions.collect())
+    Ok(retentions.collect_map())
 }

@@ -1,7 +1,10 @@
 //! The flags of `storage format` that say which nodes found the cluster.
 
 use clap::Args;
-use millrace_engine::config::{BrokerConfig, Founding};
+use millrace_engine::{
+    config::{BrokerConfig, Founding},
+    types::lean::LeanSort,
+};
 
 use crate::failure::{Failure, Outcome};
 
@@ -55,7 +58,7 @@ fn parse_voters(list: &str) -> Result<Vec<(i32, String)>, String> {
     let voters =
         items.map(|it| parse(it).ok_or_else(|| format!("{it} is not ID@HOST:PORT:DIRECTORY")));
     let mut voters: Vec<(i32, String)> = voters.collect::<Result<_, _>>()?;
-    voters.sort();
+    voters.lean_sort();
     match voters.windows(2).find(|pair| pair[0].0 == pair[1].0) {
         Some(pair) => Err(format!("node {} is listed twice", pair[0].0)),
         None if voters.is_empty() => Err("the list is empty".to_owned()),

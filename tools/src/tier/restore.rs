@@ -11,6 +11,7 @@ use clap::Args;
 use millrace_engine::{
     config::TIER_RESTORE,
     tier::{self, Backup, TopicSurvey},
+    types::lean::LeanSort,
 };
 use millrace_net::client::{
     admin::{Admin, AlterOp, OffsetSpec, Resource},
@@ -76,7 +77,7 @@ impl Restore {
         }
         let excluded = running.iter().flat_map(|request| request.split(',').skip(1));
         self.exclude.extend(excluded.map(str::to_owned));
-        self.exclude.sort();
+        self.exclude.lean_sort();
         self.exclude.dedup();
         let backup = self.choose(&opened, running.as_deref())?;
         let mut topics = opened.wait(tier::survey(&opened.bucket, &backup))?;

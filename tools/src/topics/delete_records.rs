@@ -3,6 +3,7 @@
 use std::{path::PathBuf, sync::Arc};
 
 use clap::Args;
+use millrace_engine::types::lean::LeanCollect;
 
 use crate::{
     bootstrap::Administration,
@@ -45,7 +46,7 @@ impl DeleteRecords {
             Some(places) => places,
             None => {
                 let partitions = partitions(&mut admin, &self.topic)?;
-                partitions.into_iter().map(|place| (place, self.before_offset)).collect()
+                partitions.into_iter().map(|place| (place, self.before_offset)).collect_map()
             }
         };
         let (mut output, mut rows, mut failed) = (Output::new(), Vec::new(), Vec::new());

@@ -9,6 +9,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use millrace_engine::types::lean::LeanSort;
+
 /// A directory tree with `/sys` and `/proc` in it.
 #[derive(Debug)]
 pub struct Host {
@@ -62,7 +64,7 @@ impl Host {
         let entries = entries.into_iter().flatten().flatten();
         let mut names: Vec<_> =
             entries.filter_map(|it| it.file_name().into_string().ok()).collect();
-        names.sort();
+        names.lean_sort();
         names
     }
 

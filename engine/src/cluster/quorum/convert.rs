@@ -1,7 +1,5 @@
 //! Converts between the library's types and those of the peer protocol and the quorum's file.
 
-use std::collections::BTreeMap;
-
 use openraft::{
     EntryPayload, LogId, Membership, SnapshotMeta, StoredMembership,
     impls::leader_id_std::LeaderId,
@@ -10,7 +8,10 @@ use openraft::{
 };
 
 use super::Types;
-use crate::peer::control::{Entry, EntryId, MemberId, Members, Payload, Snapshot, Vote};
+use crate::{
+    peer::control::{Entry, EntryId, MemberId, Members, Payload, Snapshot, Vote},
+    types::lean::LeanCollect,
+};
 
 pub(super) fn to_vote(vote: Vote) -> VoteOf<Types> {
     let leader_id = LeaderId { term: vote.term, voted_for: vote.candidate };
@@ -36,7 +37,7 @@ fn to_members(members: &Members) -> Option<Membership<MemberId, String>> {
         return Some(Membership::default());
     }
     let voters = members.voters.iter().map(|set| set.iter().copied().collect()).collect();
-    Membership::new(voters, members.addresses.iter().cloned().collect::<BTreeMap<_, _>>()).ok()
+    Membership::new(voters, members.addresses.iter().cloned().collect_map()).ok()
 }
 
 pub(super) fn from_members(membership: &Membership<MemberId, String>) -> Members {

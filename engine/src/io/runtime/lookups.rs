@@ -15,6 +15,7 @@ use std::{
 use crate::{
     io::{oneshot, sys},
     limits::LOOKUPS_AT_ONCE,
+    types::lean::LeanSort,
 };
 
 /// The error is only a text, so that a name server's refusal never looks like a dead node's.
@@ -50,7 +51,7 @@ impl Lookups {
     /// Makes `failed` the last choice for the name in `address`.
     pub(in crate::io) fn demote(&self, address: &str, failed: SocketAddr) {
         if let Some(order) = self.orders().get_mut(address) {
-            order.sort_by_key(|it| *it == failed);
+            order.lean_sort_by_key(|it| *it == failed);
         }
     }
 
@@ -71,7 +72,7 @@ impl Lookups {
         }
         let mut orders = self.orders();
         let before = orders.remove(address).unwrap_or_default();
-        found.sort_by_key(|new| before.iter().position(|it| it == new).unwrap_or(usize::MAX));
+        found.lean_sort_by_key(|new| before.iter().position(|it| it == new).unwrap_or(usize::MAX));
         found.dedup();
         if found.len() > 1 {
             if orders.len() >= LOOKUPS_AT_ONCE {

@@ -14,7 +14,7 @@ use crate::{
     log::{CleanerLimits, DirtyRatio},
     replica::Leader,
     shard::{Shard, partition::Partition},
-    types::TopicPartition,
+    types::{TopicPartition, lean::LeanSort},
 };
 
 impl<E: Env> Shard<E> {
@@ -105,7 +105,7 @@ impl<E: Env> Shard<E> {
             Some((partition, dirt))
         };
         let mut dirty: Vec<_> = partitions.into_iter().filter_map(with_dirt).collect();
-        dirty.sort_by(|(left, one), (right, other)| {
+        dirty.lean_sort_by(|(left, one), (right, other)| {
             let urgency = other.overdue.cmp(&one.overdue);
             let filth = urgency.then(other.ratio.total_cmp(&one.ratio));
             filth.then(left.id.cmp(&right.id))

@@ -1,7 +1,10 @@
 //! Listing, creating and deleting ACLs (KIP-140, KIP-290).
 
-use millrace_engine::acl::{
-    Acl, Entry, Filter, Operation, PatternFilter, PatternType, PermissionType, ResourceType,
+use millrace_engine::{
+    acl::{
+        Acl, Entry, Filter, Operation, PatternFilter, PatternType, PermissionType, ResourceType,
+    },
+    types::lean::LeanSort,
 };
 
 use super::{Admin, checked, missing};
@@ -43,7 +46,7 @@ impl Admin {
                     acls.push(decode(codes, [&of.resource_name, &it.principal, &it.host])?);
                 }
             }
-            acls.sort();
+            acls.lean_sort();
             Ok(acls)
         })
     }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use millrace_engine::types::lean::LeanCollect;
+
 use super::{Admin, missing, old_configs, settled};
 use crate::{
     client::{error::Result, links::Links},
@@ -219,7 +221,7 @@ impl Admin {
             entry
         };
         let absent = |topic: &&str| ((*topic).to_owned(), Err(missing("the settings")));
-        let mut found: TopicConfigs = topics.iter().map(absent).collect();
+        let mut found: TopicConfigs = topics.iter().map(absent).collect_map();
         for chunk in topics.chunks(TOPICS_PER_REQUEST) {
             let mut request = DescribeConfigsRequest::default();
             request.resources = chunk.iter().map(resource).collect();

@@ -1,5 +1,7 @@
 //! What a broker can do: requests and their versions, features and their levels.
 
+use millrace_engine::types::lean::LeanSort;
+
 use super::{Admin, checked};
 use crate::{
     client::{error::Result, protocol},
@@ -79,7 +81,7 @@ impl Admin {
                         }
                     })
                     .collect();
-                apis.sort_by_key(|api| api.key);
+                apis.lean_sort_by_key(|api| api.key);
                 let features = features_of(&response);
                 Ok(NodeFeatures { apis, features, epoch: response.finalized_features_epoch })
             })

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 pub use millrace_engine::types::{Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState};
-use millrace_engine::types::{PartitionIndex, TopicPartition};
+use millrace_engine::types::{PartitionIndex, TopicPartition, lean::LeanCollect};
 
 use super::{Admin, checked, missing, records::known_leader, settled};
 pub use crate::wire::mirror::MirroredTopic;
@@ -77,7 +77,7 @@ impl Admin {
             let response = links.call_any(&request, deadline)?;
             checked(response.status.error_code.code(), response.status.error_message.as_deref())?;
             Ok(Mirrors {
-                topics: response.topics.into_iter().collect(),
+                topics: response.topics.into_iter().collect_map(),
                 allows_everyone_without_acl: response.allows_everyone_without_acl,
             })
         })

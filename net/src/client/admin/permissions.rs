@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use millrace_engine::types::lean::LeanCollect;
+
 use super::{Admin, Operation, checked, missing};
 use crate::{
     client::{error::Result, links::metadata_request},
@@ -52,7 +54,7 @@ impl Admin {
             };
             (it.name.as_deref().unwrap_or_default().to_owned(), permissions)
         });
-        Ok((Permissions(response.cluster_authorized_operations), of_topics.collect()))
+        Ok((Permissions(response.cluster_authorized_operations), of_topics.collect_map()))
     }
 
     /// Returns the permissions on a group, which need not exist. It asks every broker, because

@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
+use millrace_engine::types::lean::LeanSort;
+
 use super::{
     Admin, checked, missing,
     records::{known_leader, leader_of},
@@ -308,7 +310,7 @@ fn producers_at(
             checked(partition.error_code, partition.error_message.as_deref())
                 .map_err(|error| error.during(&format!("{name}-{index}")))?;
             let mut producers = Vec::from_iter(partition.active_producers.iter().map(producer));
-            producers.sort_by_key(|it| it.producer_id);
+            producers.lean_sort_by_key(|it| it.producer_id);
             found.insert((name.clone(), index), producers);
         }
     }

@@ -1,5 +1,7 @@
 //! Users' SCRAM credentials (KIP-554). A password is salted here and never sent.
 
+use millrace_engine::types::lean::LeanSort;
+
 use super::{Admin, checked, missing};
 use crate::{
     client::error::{ClientError, Result},
@@ -54,7 +56,7 @@ impl Admin {
                     });
                 }
             }
-            found.sort();
+            found.lean_sort();
             Ok(found)
         })
     }

@@ -12,6 +12,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millrace_engine::types::lean::LeanCollect;
+
 use super::{Consumer, Position};
 use crate::{
     client::{
@@ -216,7 +218,7 @@ impl Consumer {
                 let offset = self.positions.offset(&it.topic, it.partition).ok()?;
                 Some(((it.topic.clone(), it.partition), Committed::at(offset)))
             })
-            .collect();
+            .collect_map();
         // Taken out of their batch, and not returned yet; the first is the next one.
         for record in self.ready.iter().rev() {
             offsets.insert((record.topic.clone(), record.partition), Committed::at(record.offset));

@@ -7,6 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millrace_engine::types::lean::LeanCollect;
+
 use super::{Consumer, positions::Position};
 use crate::client::{
     admin::{ListedOffsets, OffsetSpec, PartitionErrors, offsets_at_leaders},
@@ -73,7 +75,9 @@ impl Consumer {
         let mut found = match offsets_at_leaders(&mut self.links, partitions, spec, level, deadline)
         {
             Ok((found, _)) => found,
-            Err(error) => partitions.iter().map(|key| (key.clone(), Err(error.clone()))).collect(),
+            Err(error) => {
+                partitions.iter().map(|key| (key.clone(), Err(error.clone()))).collect_map()
+            }
         };
         let (lookups, outages) = (&mut self.lookups, &mut self.fetches.outages);
         let was_healthy = lookups.failed.is_empty();

@@ -5,6 +5,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use millrace_engine::types::lean::LeanSort;
+
 use super::{
     sticky,
     subscription::{Partitions, Subscription},
@@ -90,7 +92,7 @@ impl Assignor {
 /// ids, so that a restart changes nothing.
 fn in_order(members: &[Candidate]) -> Vec<usize> {
     let mut order: Vec<usize> = (0..members.len()).collect();
-    order.sort_by_key(|&at| {
+    order.lean_sort_by_key(|&at| {
         let member = &members[at];
         (member.instance_id.is_none(), &member.instance_id, &member.member_id)
     });

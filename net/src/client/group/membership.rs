@@ -10,6 +10,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millrace_engine::types::lean::LeanCollect;
+
 use super::{
     assignor::TopicSizes,
     coordinator::Coordinator,
@@ -299,7 +301,7 @@ impl Membership {
             i32::try_from(count).unwrap_or(i32::MAX)
         };
         // One that there is not is kept with none, so that its coming is seen.
-        Ok(topics.iter().map(|topic| (topic.clone(), size(topic))).collect())
+        Ok(topics.iter().map(|topic| (topic.clone(), size(topic))).collect_map())
     }
 
     /// Where this member leads: looks now and then whether topics have come or grown, and has the

@@ -7,6 +7,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use millrace_engine::types::lean::LeanCollect;
+
 use super::{
     assignor::{Candidate, TopicSizes},
     subscription::Partitions,
@@ -24,7 +26,7 @@ pub fn assign(members: &[Candidate], topics: &TopicSizes) -> Vec<Partitions> {
         (0..members.len()).filter(|&at| members[at].subscription.topics.contains(topic)).collect()
     };
     let readers: BTreeMap<&Arc<str>, Vec<usize>> =
-        topics.keys().map(|topic| (topic, readers(topic))).collect();
+        topics.keys().map(|topic| (topic, readers(topic))).collect_map();
     for ((topic, _), owner) in owners.iter_mut().filter(|(_, owner)| owner.is_none()) {
         *owner = idlest(&readers[topic], &loads);
         owner.iter().for_each(|&owner| loads[owner] += 1);
@@ -59,7 +61,7 @@ fn claims(members: &[Candidate], topics: &TopicSizes) -> BTreeMap<Partition, Opt
     let all = topics
         .iter()
         .flat_map(|(topic, &count)| (0..count).map(move |index| ((topic.clone(), index), None)));
-    let mut owners: BTreeMap<Partition, Option<usize>> = all.collect();
+    let mut owners: BTreeMap<Partition, Option<usize>> = all.collect_map();
     let mut latest: BTreeMap<&Partition, i32> = BTreeMap::new();
     for (at, member) in members.iter().enumerate() {
         let subscription = &member.subscription;

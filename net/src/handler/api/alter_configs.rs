@@ -5,6 +5,7 @@ use millrace_engine::{
     acl::{self, Resource},
     config::{Change, MetricsSubscription, NodeStates, Operation, Overrides},
     meta::{ConfigResource, MetaCommand},
+    types::lean::LeanCollect,
 };
 
 use super::{
@@ -62,7 +63,7 @@ async fn replace(
 /// The settings that the resource is to have.
 pub(in crate::handler) fn overrides_of(resource: &AlterConfigsResource) -> Overrides {
     let pairs = resource.configs.iter().filter_map(|it| Some((&it.name, it.value.as_ref()?)));
-    pairs.map(|(name, value)| (name.to_string(), value.to_string())).collect()
+    pairs.map(|(name, value)| (name.to_string(), value.to_string())).collect_map()
 }
 
 /// The changes that set `after`, and delete the others of `names`.

@@ -4,6 +4,7 @@ use millrace_engine::{
     config::{Entry, TopicConfig},
     io::Spawn,
     meta::{MetaCommand, NewTopic, Outcome},
+    types::lean::LeanCollect,
 };
 
 use super::describe_configs::source_code;
@@ -94,7 +95,7 @@ pub(super) async fn create(
         partitions: topic.num_partitions,
         replication_factor: topic.replication_factor,
         assignments: assignments.collect(),
-        configs: configs.collect(),
+        configs: configs.collect_map(),
         validate_only: validate_only || is_spent,
     });
     match submit_placement(broker, command, deadline).await {
@@ -158,7 +159,8 @@ fn created_configs(
     let given = topic.configs.iter();
     let overrides =
         given.filter_map(|it| Some((it.name.to_string(), it.value.as_ref()?.to_string())));
-    let entries = TopicConfig::describe(image.config(), &overrides.collect()).unwrap_or_default();
+    let entries =
+        TopicConfig::describe(image.config(), &overrides.collect_map()).unwrap_or_default();
     let configs: Vec<_> = entries.iter().map(created_config).collect();
     let left_bytes = room_bytes.checked_sub(configs.iter().map(held_bytes).sum());
     *room_bytes = left_bytes.unwrap_or(0);

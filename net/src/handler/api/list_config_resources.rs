@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use millrace_engine::types::lean::LeanCollect;
+
 use super::describe_configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::{
     handler::shared::{Broker, Peer, filled},
@@ -25,7 +27,7 @@ pub(in crate::handler) async fn list_config_resources(
     version: i16,
     request: ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
-    let mut types: BTreeSet<i8> = request.resource_types.into_iter().collect();
+    let mut types: BTreeSet<i8> = request.resource_types.into_iter().collect_set();
     if version < TYPES_SINCE {
         types.insert(CLIENT_METRICS);
     } else if types.is_empty() {

@@ -1,14 +1,11 @@
 //! Metadata (key 3): lists brokers and topics, and creates topics automatically.
 
-use std::{
-    collections::{BTreeSet, HashSet},
-    sync::Arc,
-};
+use std::{collections::HashSet, sync::Arc};
 
 use millrace_engine::{
     acl::Resource,
     meta::{Image, MetaCommand, Outcome, PartitionState, Refusal, Topic, check_topic_name},
-    types::{NodeId, PartitionIndex, TopicId, TopicPartition},
+    types::{NodeId, PartitionIndex, TopicId, TopicPartition, lean::LeanCollect},
 };
 
 use crate::{
@@ -102,7 +99,7 @@ fn names_an_id(request: &MetadataRequest) -> bool {
 fn refused(request: MetadataRequest) -> MetadataResponse {
     let topics = request.topics.into_iter().flatten();
     let called = topics.map(|topic| (topic.name.unwrap_or_default(), topic.topic_id));
-    let topics = called.collect::<BTreeSet<_>>().into_iter().map(|(name, id)| {
+    let topics = called.collect_set().into_iter().map(|(name, id)| {
         filled!(MetadataResponseTopic {
             error_code: ErrorCode::InvalidRequest.code(),
             name: Some(name),

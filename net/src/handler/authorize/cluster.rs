@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use millrace_engine::acl::CLUSTER_NAME;
+use millrace_engine::{acl::CLUSTER_NAME, types::lean::LeanCollect};
 
 use super::{Check, Rule, Verdict, message, whole};
 use crate::{
@@ -120,7 +120,7 @@ impl Rule<AlterUserScramCredentialsResponse> for AlterUserScramCredentialsReques
         whole(check.row(CLUSTER_NAME), |error| {
             let deleted = self.deletions.iter().map(|it| &it.name);
             let users: BTreeSet<_> =
-                self.upsertions.iter().map(|it| &it.name).chain(deleted).collect();
+                self.upsertions.iter().map(|it| &it.name).chain(deleted).collect_set();
             let results = users.into_iter().map(|user| {
                 filled!(AlterUserScramCredentialsResult {
                     user: user.clone(),

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use millrace_engine::acl::{Operation, ResourceType};
+use millrace_engine::{
+    acl::{Operation, ResourceType},
+    types::lean::LeanCollect,
+};
 
 use super::{Admitted, Check, Rule, Verdict, adding, split, whole};
 use crate::{
@@ -132,7 +135,7 @@ impl Rule<OffsetFetchResponse> for OffsetFetchRequest {
             },
         );
         let listings = self.groups.iter().filter(|group| group.topics.is_none());
-        let listings: BTreeSet<_> = listings.map(|group| group.group_id.clone()).collect();
+        let listings: BTreeSet<_> = listings.map(|group| group.group_id.clone()).collect_set();
         Ok(Admitted::then(move |check, response: &mut OffsetFetchResponse| {
             for group in &mut response.groups {
                 if listings.contains(&group.group_id) {

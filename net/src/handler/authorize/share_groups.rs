@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use millrace_engine::acl::Operation;
+use millrace_engine::{acl::Operation, types::lean::LeanCollect};
 
 use super::{Admitted, Check, Rule, Verdict, adding, message, split, whole};
 use crate::{
@@ -82,7 +82,7 @@ impl Rule<OffsetsResponse> for DescribeShareGroupOffsetsRequest {
             |it, error| filled!(GroupOffsets { group_id: it.group_id.clone(), error_code: error }),
         );
         let listings = self.groups.iter().filter(|group| group.topics.is_none());
-        let listings: BTreeSet<_> = listings.map(|group| group.group_id.clone()).collect();
+        let listings: BTreeSet<_> = listings.map(|group| group.group_id.clone()).collect_set();
         Ok(Admitted::then(move |check, response: &mut OffsetsResponse| {
             for group in &mut response.groups {
                 if listings.contains(&group.group_id) {

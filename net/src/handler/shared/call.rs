@@ -36,7 +36,10 @@ impl Call<'_> {
 
     /// The decoded body. A malformed one is logged, and `None` closes the connection.
     pub(in crate::handler) fn decoded<T>(&self, body: Result<T, DecodeError>) -> Option<T> {
-        let invalid = |error| InvalidRequest::of_header(&self.header, error);
-        body.map_err(|error| self.broker.report_invalid(self.peer, &invalid(error))).ok()
+        body.map_err(|error| self.report_invalid(error)).ok()
+    }
+
+    fn report_invalid(&self, error: DecodeError) {
+        self.broker.report_invalid(self.peer, &InvalidRequest::of_header(&self.header, error));
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use millrace_engine::types::lean::LeanCollect;
+
 /// What is told of a topic that one request names more than once, in Kafka's words.
 pub(in crate::handler) const TOPIC_NAMED_TWICE: &str = "Duplicate topic name.";
 
@@ -10,7 +12,7 @@ pub(in crate::handler) fn repeated<K: Ord + Clone>(
     keys: impl IntoIterator<Item = K>,
 ) -> BTreeSet<K> {
     let mut seen = BTreeSet::new();
-    keys.into_iter().filter(|key| !seen.insert(key.clone())).collect()
+    keys.into_iter().filter(|key| !seen.insert(key.clone())).collect_set()
 }
 
 #[cfg(test)]

@@ -2,14 +2,19 @@
 //! shards, and concurrent ones can share an fsync.
 
 use std::{
+    cell::{Cell, RefCell},
     future::{Future, poll_fn},
     pin::pin,
     task::Poll,
 };
 
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt, StreamExt, future::LocalBoxFuture, stream};
 
 use crate::limits::{DESCRIBED_AT_A_TIME, GROUPS_ASKED_AT_ONCE, PARTITIONS_ASKED_AT_ONCE};
+
+/// Queries whose types are erased, so that the code that polls them is compiled once. Each query
+/// stores its own result.
+type Queries<'a, 'b> = &'a mut dyn Iterator<Item = LocalBoxFuture<'b, ()>>;
 
 /// Asks about each partition of each of `topics`, a topic's name and what the request says of each
 /// of its partitions. Returns the answers by topic, in the order of the request.
@@ -36,7 +41,25 @@ pub(in crate::handler) async fn answers<N, A, F>(
 where
     F: Future<Output = A>,
 {
-    stream::iter(named.into_iter().map(ask)).buffered(PARTITIONS_ASKED_AT_ONCE).collect().await
+    in_order(named.into_iter().map(ask), PARTITIONS_ASKED_AT_ONCE).await
+}
+
+/// Runs `queries`, `at_once` at a time. Returns their results in the same order.
+pub(super) async fn in_order<A>(
+    queries: impl Iterator<Item = impl Future<Output = A>>,
+    at_once: usize,
+) -> Vec<A> {
+    let results = &RefCell::new(Vec::new());
+    let mut queries = queries.enumerate().map(|(place, query)| {
+        results.borrow_mut().push(None);
+        query.map(move |result| results.borrow_mut()[place] = Some(result)).boxed_local()
+    });
+    run_in_order(&mut queries, at_once).await;
+    results.take().into_iter().map(|it| it.expect("each query has completed")).collect()
+}
+
+async fn run_in_order(queries: Queries<'_, '_>, at_once: usize) {
+    stream::iter(queries).buffered(at_once).collect().await
 }
 
 /// Asks about each of `named`, [`GROUPS_ASKED_AT_ONCE`] at a time, and hands each answer to `take`
@@ -50,13 +73,16 @@ pub(in crate::handler) async fn while_taken<N, A, F>(
 where
     F: Future<Output = A>,
 {
-    let asked = named.into_iter().enumerate().map(|(place, one)| {
-        let answer = ask(one);
-        async move { (place, answer.await) }
+    // The stream yields as soon as one query has completed, so one cell is enough.
+    let latest = &Cell::new(None);
+    let mut asked = named.into_iter().enumerate().map(|(place, one)| {
+        ask(one).map(move |answer| latest.set(Some((place, answer)))).boxed_local()
     });
-    let mut answers = pin!(stream::iter(asked).buffer_unordered(GROUPS_ASKED_AT_ONCE));
+    let asked: Queries<'_, '_> = &mut asked;
+    let mut completions = pin!(stream::iter(asked).buffer_unordered(GROUPS_ASKED_AT_ONCE));
     let mut taken = 0_usize;
-    while let Some((place, answer)) = answers.next().await {
+    while completions.next().await.is_some() {
+        let (place, answer) = latest.take().expect("a query has just completed");
         if !take(place, answer) {
             return false;
         }

@@ -5,6 +5,7 @@ use millrace_engine::{
     group::OFFSETS_TOPIC,
     meta::{MetaCommand, NewTopic},
     txn::TRANSACTION_STATE_TOPIC,
+    types::lean::LeanCollect,
 };
 
 use super::{
@@ -78,7 +79,7 @@ pub(in crate::handler) fn new_topic(config: &BrokerConfig, brokers: usize, name:
         ]);
     }
     let owned = |(name, value): (&str, &str)| (name.to_owned(), Some(value.to_owned()));
-    topic.configs = configs.into_iter().map(owned).collect();
+    topic.configs = configs.into_iter().map(owned).collect_map();
     topic
 }
 

@@ -2,7 +2,6 @@
 
 use std::{future::Future, sync::atomic::Ordering, time::Duration};
 
-use futures_util::{StreamExt, stream};
 use millrace_engine::{
     io::{Clock, oneshot, race},
     meta::{
@@ -11,7 +10,7 @@ use millrace_engine::{
     types::MirrorChange,
 };
 
-use super::{Broker, quota_charge::QuotaCharge};
+use super::{Broker, fan_out::in_order, quota_charge::QuotaCharge};
 use crate::limits::{STARTUP_POLL, TOPICS_CHANGED_AT_ONCE};
 
 /// What became of a command, and the version of the image that this rests on.
@@ -109,7 +108,7 @@ pub(in crate::handler) async fn change_each<T, F: Future>(
 ) -> Vec<F::Output> {
     let may_overlap = broker.image().is_replicated() && !quota.mutations.has_quota();
     let at_once = if may_overlap { TOPICS_CHANGED_AT_ONCE } else { 1 };
-    stream::iter(topics.into_iter().map(change)).buffered(at_once).collect().await
+    in_order(topics.into_iter().map(change), at_once).await
 }
 
 /// What `carried` comes to once `applied` completes for the version that it rests on, unless `end`

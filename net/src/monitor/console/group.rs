@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::HashMap, sync::Arc};
 use millrace_engine::{
     acl::{Operation, ResourceType},
     group::OFFSETS_TOPIC,
-    types::PartitionIndex,
+    types::{PartitionIndex, lean::LeanSort},
 };
 use serde_json::{Value, json};
 
@@ -70,7 +70,7 @@ pub(super) fn describe(
         members: owners.get(partition).map(Vec::as_slice).unwrap_or_default(),
     };
     let mut rows: Vec<_> = partitions.iter().map(row).collect();
-    rows.sort_by_key(|row| Reverse(row.lag));
+    rows.lean_sort_by_key(|row| Reverse(row.lag));
     let uncommitted = rows.iter().filter(|it| !it.members.is_empty() && it.committed.is_none());
     Ok(json!({
         "type": details.kind.name(),
@@ -106,7 +106,7 @@ fn members(details: &GroupDetails, rows: &[Row<'_>], page: usize) -> Value {
     }
     let share = |member: &GroupMember| shares.get(&*member.member_id).copied().unwrap_or_default();
     let mut members: Vec<_> = details.group.members.iter().collect();
-    members.sort_by_key(|member| Reverse(share(member).1));
+    members.lean_sort_by_key(|member| Reverse(share(member).1));
     paged(&members, page, |member| {
         let tasks = |role: &str| -> usize {
             let all = details.members.get(&member.member_id).into_iter().flat_map(|it| &it.tasks);

@@ -5,7 +5,7 @@ use millrace_engine::{
     config::{Entry, EntrySource, TOPIC_DEFINITIONS, TopicConfig, Usage},
     meta::{Image, PartitionState, Topic},
     text::shown_value,
-    types::NodeId,
+    types::{NodeId, lean::LeanSort},
 };
 use serde_json::{Value, json};
 
@@ -27,7 +27,7 @@ pub(super) fn settings(viewer: &Viewer, name: &str) -> Result<Value> {
         EntrySource::Default => (3, "default"),
         _ => (2, "broker"),
     };
-    entries.sort_by_key(source);
+    entries.lean_sort_by_key(source);
     let row = |entry: &Entry| {
         let definition = TOPIC_DEFINITIONS.iter().find(|it| it.name == entry.name);
         json!({

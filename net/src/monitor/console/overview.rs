@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millrace_engine::{config::address_text, types::NodeId};
+use millrace_engine::{
+    config::address_text,
+    types::{NodeId, lean::LeanCollect},
+};
 use serde_json::{Value, json};
 
 use crate::monitor::{
@@ -64,7 +67,7 @@ fn nodes(view: &View<'_>) -> Vec<Value> {
     let (shares, members) = (shares(view), view.quorum.as_ref().map_or(&[][..], |it| &it.members));
     let brokers = image.brokers().map(|broker| broker.node);
     let ids: BTreeSet<_> =
-        brokers.chain(members.iter().map(|it| it.node)).chain([image.node_id()]).collect();
+        brokers.chain(members.iter().map(|it| it.node)).chain([image.node_id()]).collect_set();
     let node = |id: NodeId| {
         let (broker, member) = (image.broker(id), members.iter().find(|it| it.node == id));
         let is_heard = member.and_then(|it| it.last_heard).is_some_and(|it| it.1 < SILENCE_MAX_MS);

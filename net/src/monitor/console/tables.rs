@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use millrace_engine::{
     acl::{Operation, ResourceType},
     meta::{PartitionState, Topic},
-    types::NodeId,
+    types::{NodeId, lean::LeanSort},
 };
 use serde_json::{Value, json};
 
@@ -51,7 +51,7 @@ pub(super) fn topics(view: &View<'_>, sample: Option<&Sample>, filter: &str, pag
     };
     let matching = view.topics().filter(|topic| topic.name.contains(filter));
     let mut rows: Vec<_> = matching.map(|topic| (topic, count(topic))).collect();
-    rows.sort_by_key(|(topic, counts)| (urgency(counts), topic.name.starts_with("__")));
+    rows.lean_sort_by_key(|(topic, counts)| (urgency(counts), topic.name.starts_with("__")));
     let (sizes, tiers, rates) = (view.sizes(), view.tier_sizes(), view.collector.rates());
     paged(&rows, page, |(topic, counts)| {
         let mut leaders = BTreeMap::<i32, u64>::new();
@@ -103,7 +103,7 @@ pub(super) fn partitions(
         let led = view.collector.tiers().filter(|tier| tier.partition.topic == topic.id);
         remote_sizes.extend(led.map(|tier| (tier.partition.partition.0, tier.remote_bytes)));
     }
-    rows.sort_by_key(|(_, _, counts)| urgency(counts));
+    rows.lean_sort_by_key(|(_, _, counts)| urgency(counts));
     let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
     paged(&rows, page, |(index, state, counts)| {
         let sampled = sample.zip(topic).and_then(|(sample, topic)| sample.log(topic.id, *index));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet, btree_map::Entry};
 
 use millrace_engine::{
     acl::{Operation, ResourceType},
-    types::NodeId,
+    types::{NodeId, lean::LeanSort},
 };
 use serde_json::{Value, json};
 
@@ -66,7 +66,7 @@ pub(super) fn open(admin: &mut Admin, viewer: &Viewer, page: usize) -> Result<Va
     }
     // Short transactions complete between the listing and the description.
     open.retain(|it| OPEN_STATES.contains(&&*it.state));
-    open.sort_by_key(|it| it.start_time_ms);
+    open.lean_sort_by_key(|it| it.start_time_ms);
     let total = ids.len() - (shown.len() - open.len());
     let mut json = table(total, page, open.iter().map(|it| row(it, viewer)).collect());
     json["problems"] = failed.into_values().collect();

@@ -14,6 +14,8 @@ use std::{
     time::Duration,
 };
 
+use millrace_engine::types::lean::LeanCollect;
+
 use super::super::{own_client::OwnClient, wall_ms};
 use crate::{
     client::{
@@ -163,7 +165,7 @@ impl Measurer {
         let connect = || TimestampReader::connect_secured(self.client.clone(), &self.security).ok();
         let Some(mut reader) = self.reader.take().or_else(connect) else { return };
         let offsets = positions.iter().map(|(topic, index, at)| ((topic.clone(), *index), *at));
-        let Ok(found) = reader.read(offsets.collect(), FETCH_TIMEOUT) else { return };
+        let Ok(found) = reader.read(offsets.collect_map(), FETCH_TIMEOUT) else { return };
         self.reader = Some(reader);
         for position in positions {
             self.cost += LAG_PAUSE_PER_CALL;

@@ -2,6 +2,8 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
+use millrace_engine::types::lean::{LeanCollect, LeanSort};
+
 use super::{
     OTHER,
     writer::{Labels, Page, label},
@@ -25,7 +27,7 @@ pub(super) fn add(page: &mut Page, view: &View<'_>) {
     }
     // An empty label is the same as none.
     let is_label = |group: &GroupLag| (1..=GROUP_LABEL_BYTES_MAX).contains(&group.id.len());
-    pairs.sort_by_key(|(group, topic)| (!is_label(group), Reverse(topic.records)));
+    pairs.lean_sort_by_key(|(group, topic)| (!is_label(group), Reverse(topic.records)));
     let count = pairs.partition_point(|(group, _)| is_label(group));
     let (named, rest) = pairs.split_at(count.min(view.config.metrics.groups_max));
 
@@ -42,7 +44,7 @@ pub(super) fn add(page: &mut Page, view: &View<'_>) {
     page.each("millrace_group_lag_records", help, series);
     let series = rows.into_iter().map(|(labels, _, seconds)| (labels, seconds));
     page.each("millrace_group_lag_seconds", "Age of the oldest unread record.", series);
-    let members: BTreeMap<_, _> = named.iter().map(|(it, _)| (&it.id, it.members)).collect();
+    let members: BTreeMap<_, _> = named.iter().map(|(it, _)| (&it.id, it.members)).collect_map();
     let series = members.into_iter().map(|(id, members)| (label("group", id), members));
     page.each("millrace_group_members", "Members of the group.", series);
     let age = measurement.as_ref().map(|it| it.time.elapsed().as_secs_f64());

@@ -78,7 +78,16 @@ impl Page {
         help: &'static str,
         series: impl IntoIterator<Item = (Labels, impl Number)>,
     ) {
-        let series = series.into_iter().filter_map(|(labels, it)| Some((labels, it.value()?)));
+        self.numbers(name, help, &mut series.into_iter().map(|(labels, it)| (labels, it.value())));
+    }
+
+    fn numbers(
+        &mut self,
+        name: &'static str,
+        help: &'static str,
+        series: &mut dyn Iterator<Item = (Labels, Option<f64>)>,
+    ) {
+        let series = series.filter_map(|(labels, value)| Some((labels, value?)));
         self.0.push((name, help, Series::Numbers(series.collect())));
     }
 

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use millrace_engine::text::{self, FileKind, escape_controls};
+use millrace_engine::{
+    text::{self, FileKind, escape_controls},
+    types::lean::LeanCollect,
+};
 use zeroize::Zeroizing;
 
 use super::{LoginModule, Token, tokenize};
@@ -23,7 +26,7 @@ pub(in crate::security) struct JaasFile {
 pub fn client_entry(options: &str) -> Result<Option<String>> {
     let file = JaasFile::load(options)?;
     let module = file.sections.get("KafkaClient").and_then(|modules| modules.first());
-    module.map(|it| file.entry(&it.class, it.options_with("").collect())).transpose()
+    module.map(|it| file.entry(&it.class, it.options_with("").collect_map())).transpose()
 }
 
 impl JaasFile {
@@ -81,7 +84,7 @@ impl JaasFile {
             return Ok(None);
         }
         let mut options: BTreeMap<_, _> =
-            of_class().rev().flat_map(|module| module.options_with("")).collect();
+            of_class().rev().flat_map(|module| module.options_with("")).collect_map();
         let login = of_class().chain(modules).find(|module| module.option("username").is_some());
         for name in ["username", "password"] {
             options.extend(login.and_then(|module| Some((name, module.option(name)?))));

@@ -9,6 +9,7 @@ mod pbes1;
 mod pem;
 mod pkcs12;
 
+use millrace_engine::types::lean::LeanSort;
 use rustls::{
     crypto::aws_lc_rs::sign::any_supported_type,
     pki_types::{CertificateDer, PrivateKeyDer, UnixTime},
@@ -109,7 +110,7 @@ impl Store {
             archive.certs.retain(|bag| bag.trusted || bag.local_key_id.is_some());
         }
         // The chains of keys go before trusted entries.
-        archive.certs.sort_by_key(|bag| bag.trusted && bag.local_key_id.is_none());
+        archive.certs.lean_sort_by_key(|bag| bag.trusted && bag.local_key_id.is_none());
         let keys = archive.keys.iter().map(|bag| bag.key.as_der().to_vec().into());
         let certificates = archive.certs.iter().map(|bag| bag.cert.as_der().to_vec().into());
         Ok(Self {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use millrace_engine::types::lean::LeanCollect;
+
 use super::{Identity, MALFORMED, OTHER_AUTHORIZATION_ID, Rejection, WRONG_PASSWORD};
 use crate::security::{
     jaas::LoginModule,
@@ -17,7 +19,7 @@ impl Users {
     pub(super) fn of(module: &LoginModule) -> Option<Self> {
         let users = module.options_with("user_");
         let users = users.map(|(user, word)| (user.to_owned(), hash(Sha256, word.as_bytes())));
-        Some(Self(users.collect())).filter(|users| !users.0.is_empty())
+        Some(Self(users.collect_map())).filter(|users| !users.0.is_empty())
     }
 
     pub(super) fn has_password(&self, user: &str, password: &str) -> bool {

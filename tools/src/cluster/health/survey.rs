@@ -7,7 +7,7 @@ use std::{
     thread,
 };
 
-use millrace_engine::types::SetAsideUsage;
+use millrace_engine::types::{SetAsideUsage, lean::LeanCollect};
 use millrace_net::client::{
     admin::{Admin, LogDir, Quorum, Resource},
     config::ClientConfig,
@@ -159,5 +159,5 @@ fn in_sync_min(admin: &mut Admin, layout: &Layout) -> BTreeMap<Arc<str>, usize> 
         let entries = admin.describe_configs(&resource, Some(&names)).ok()?;
         Some((topic.clone(), entries.first()?.value.as_ref()?.parse().ok()?))
     };
-    topics.into_iter().take(TOPICS_READ_MAX).map_while(read).collect()
+    topics.into_iter().take(TOPICS_READ_MAX).map_while(read).collect_map()
 }

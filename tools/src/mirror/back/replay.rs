@@ -13,7 +13,7 @@ use std::{
 
 use millrace_engine::{
     batch::{BatchBuilder, BatchOptions, Codec, NewRecord},
-    types::ProducerId,
+    types::{ProducerId, lean::LeanCollect},
 };
 use millrace_net::client::{
     admin::Admin,
@@ -126,7 +126,7 @@ impl Replay<'_> {
         Ok(Replayed {
             records: count,
             foreign,
-            translated: counts.into_iter().map(translate).collect(),
+            translated: counts.into_iter().map(translate).collect_map(),
         })
     }
 

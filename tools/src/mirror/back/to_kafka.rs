@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, thread, time::Duration};
 
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::{
     client::{
         admin::{Admin, End, MirrorChange, MirroredTopic, OffsetSpec, Operation, PartitionOffsets},
@@ -231,7 +232,7 @@ impl Return {
                 batch_bytes: (limit / 2).min(BATCH_BYTES_MAX),
             };
             let wanted =
-                groups.values().filter_map(|it| Some(it.offsets.get(key)?.offset)).collect();
+                groups.values().filter_map(|it| Some(it.offsets.get(key)?.offset)).collect_set();
             let replayed = self.replay(replay, &wanted)?;
             report(key, &replayed);
             for committed in groups.values_mut().filter_map(|it| it.offsets.get_mut(key)) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millrace_engine::types::LeaderEpoch;
+use millrace_engine::types::{LeaderEpoch, lean::LeanCollect};
 use millrace_net::client::{
     admin::{Admin, MirrorChange, MirrorSource, MirrorState},
     cluster::TopicInfo,
@@ -53,7 +53,7 @@ impl Creation<'_> {
         }
         let errors =
             results.iter().filter_map(|(name, it)| Some(((*name).to_owned(), it.clone().err()?)));
-        (!results.is_empty()).then(|| errors.collect())
+        (!results.is_empty()).then(|| errors.collect_map())
     }
 
     fn create(&mut self, topics: &[&TopicInfo]) -> Result<()> {

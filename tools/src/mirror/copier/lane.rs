@@ -5,13 +5,14 @@
 //! again. A slow broker therefore delays only its own lanes, and queues nothing in memory.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::VecDeque,
     io,
     sync::{Arc, Mutex, Weak},
     thread,
     time::{Duration, Instant},
 };
 
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::{
     error::Result,
     mirror::{Append, Chunk, Connection, SentAppend, SentFetch},
@@ -138,8 +139,7 @@ impl Worker<'_> {
     fn adopt_assignment(&mut self) {
         let Some(assignment) = self.inbox.upgrade().and_then(|it| lock(&it).take()) else { return };
         let key = |route: &Route| (route.source.topic.clone(), route.source.partition);
-        let mut known =
-            BTreeMap::from_iter(self.partitions.drain(..).map(|it| (key(it.route()), it)));
+        let mut known = self.partitions.drain(..).map(|it| (key(it.route()), it)).collect_map();
         for route in assignment.routes {
             let unchanged = known.remove(&key(&route)).filter(|it| *it.route() == route);
             self.partitions.push(unchanged.unwrap_or_else(|| Partition::new(route)));

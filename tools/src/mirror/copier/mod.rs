@@ -22,6 +22,7 @@ use std::{
 
 use clap::Args;
 use context::Context;
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::admin::Admin;
 use router::Router;
 
@@ -103,7 +104,7 @@ impl Copier {
             .filter(|(key, it)| !table.is_blocked(key) && it.problem().is_none());
         running
             .map(|(key, it)| (key.clone(), it.checkpoint().filter(|_| it.is_checked())))
-            .collect()
+            .collect_map()
     }
 
     /// Whether each partition that is not stopped was found to be a prefix of the source's log.

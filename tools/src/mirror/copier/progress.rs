@@ -5,6 +5,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::admin::{Admin, Mirrors};
 
 use crate::{
@@ -172,7 +173,7 @@ impl Table {
     pub fn problems(&self) -> BTreeMap<Key, String> {
         let stopped =
             self.partitions.iter().filter_map(|(key, it)| Some((key.clone(), it.problem()?)));
-        self.blocked.clone().into_iter().chain(stopped).collect()
+        self.blocked.clone().into_iter().chain(stopped).collect_map()
     }
 
     /// Whether a stop or a first checkpoint has not been stored.

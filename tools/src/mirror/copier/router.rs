@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::{
     admin::{Admin, MirrorState},
     error::{ClientError, Result},
@@ -147,7 +148,7 @@ impl Router {
         self.lanes.clear();
         let (table, reason) = (self.context.table(), other_cluster(&self.context.source_id, found));
         let keys = Vec::from_iter(table.partitions().keys().cloned());
-        let blocked = keys.iter().map(|key| (key.clone(), reason.clone())).collect();
+        let blocked = keys.iter().map(|key| (key.clone(), reason.clone())).collect_map();
         self.context.set_table(table.next(
             &mut self.target,
             inventory.mirrors(),

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::{
     admin::{
         Admin, AlterOp, ConfigSource, End, MirrorChange, MirrorEnd, MirrorState, MirrorSupport,
@@ -100,7 +101,7 @@ impl Fence {
             let fenced = Topics::describe(source, |_, it| it.mirror.state == MirrorState::Fenced)?;
             return Ok(topics.only(|name, _| fenced.get(name).is_some()));
         }
-        let limits = BTreeMap::from_iter(own_limits(source, topics, None)?);
+        let limits = own_limits(source, topics, None)?.into_iter().collect_map();
         Ok(topics.only(|name, _| limits.get(name).is_some_and(|it| is_fence(it))))
     }
 
@@ -158,7 +159,7 @@ impl Fence {
 pub fn final_ends(ends: &BTreeMap<(Arc<str>, i32), MirrorEnd>) -> Result<PartitionOffsets, String> {
     let moving = ends.iter().filter(|(_, end)| !end.is_final()).map(|(key, _)| shown(key));
     none_of("the last writes to be replicated", moving)?;
-    Ok(ends.iter().map(|(key, end)| (key.clone(), end.log_end)).collect())
+    Ok(ends.iter().map(|(key, end)| (key.clone(), end.log_end)).collect_map())
 }
 
 fn key(topic: &str) -> String {

@@ -9,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::{
     admin::{Admin, End, MirrorChange, MirrorEnd, PartitionOffsets},
     group::Partitions,
@@ -218,7 +219,7 @@ impl Handover {
         let new = ends.iter().filter(|(_, end)| **end > 0).map(|(key, end)| {
             (key.clone(), copied.get(key).map_or(0, |it| (*it).clamp(1, *end) - 1)..*end)
         });
-        let differences = verify::differences(sides, &new.collect())?;
+        let differences = verify::differences(sides, &new.collect_map())?;
         let differences = differences.iter().map(|(key, it)| format!("{} ({it})", shown(key)));
         none_of("the copy differs from the source", differences).map_err(Failure::Line)?;
 

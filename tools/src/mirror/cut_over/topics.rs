@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use millrace_engine::types::Offset;
+use millrace_engine::types::{Offset, lean::LeanCollect};
 use millrace_net::client::{
     admin::{Admin, MirrorChange, MirrorState, MirroredTopic, PartitionOffsets},
     group::Partitions,
@@ -34,8 +34,12 @@ impl Topics {
 
     /// Those that are `wanted`.
     pub fn only(&self, wanted: impl Fn(&str, &MirroredTopic) -> bool) -> Self {
+        self.filtered(&wanted)
+    }
+
+    fn filtered(&self, wanted: &dyn Fn(&str, &MirroredTopic) -> bool) -> Self {
         let kept = self.iter().filter(|(name, topic)| wanted(name, topic));
-        Self(kept.map(|(name, topic)| (name.to_owned(), topic.clone())).collect())
+        Self(kept.map(|(name, topic)| (name.to_owned(), topic.clone())).collect_map())
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&str, &MirroredTopic)> {

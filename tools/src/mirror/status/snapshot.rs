@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::{
     admin::{Admin, MirrorState, OffsetSpec},
     error::Result,
@@ -96,11 +97,14 @@ impl Snapshot {
         });
         facts.has_source = read.is_ok();
         let rows = all.iter().map(|key| (key.clone(), facts.row(key, &topics[&*key.0])));
-        Ok(Self { rows: rows.collect(), source_error: read.err().map(|it| it.to_string()) })
+        Ok(Self { rows: rows.collect_map(), source_error: read.err().map(|it| it.to_string()) })
     }
 
     pub fn problems(&self) -> BTreeMap<Key, String> {
-        self.rows.iter().filter_map(|(key, it)| Some((key.clone(), it.problem.clone()?))).collect()
+        self.rows
+            .iter()
+            .filter_map(|(key, it)| Some((key.clone(), it.problem.clone()?)))
+            .collect_map()
     }
 
     /// Whether the source does not respond although a topic still depends on it.
@@ -121,7 +125,7 @@ impl Bounds {
     fn read(admin: &mut Admin, partitions: &Partitions) -> Result<Self> {
         let mut list = |partitions: &Partitions, spec| -> Result<BTreeMap<Key, i64>> {
             let listed = admin.list_offsets_of(partitions, spec)?.into_iter();
-            Ok(listed.filter_map(|(key, it)| Some((key, it.ok()?.offset.max(0)))).collect())
+            Ok(listed.filter_map(|(key, it)| Some((key, it.ok()?.offset.max(0)))).collect_map())
         };
         let starts = list(partitions, OffsetSpec::Earliest)?;
         Ok(Self { ends: list(&starts.keys().cloned().collect(), OffsetSpec::Latest)?, starts })

@@ -4,9 +4,12 @@
 
 use std::collections::BTreeSet;
 
-use millrace_engine::acl::{
-    Acl, Filter, Operation, PatternFilter, PatternType, PermissionType, ResourceType, WILDCARD,
-    check_host,
+use millrace_engine::{
+    acl::{
+        Acl, Filter, Operation, PatternFilter, PatternType, PermissionType, ResourceType, WILDCARD,
+        check_host,
+    },
+    types::lean::LeanSort,
 };
 use millrace_net::{
     client::{admin::Admin, error::Result},
@@ -50,7 +53,7 @@ impl Changes {
             ours.iter().partition(|acl| notes.get(&key(acl)).is_some());
         let mut missing = Vec::from_iter(theirs.difference(&ours));
         // Denials come first, so that no user has more access than on the source in between.
-        missing.sort_by_key(|acl| acl.entry.permission);
+        missing.lean_sort_by_key(|acl| acl.entry.permission);
         let (mut changes, mut denials) = (Self::default(), Vec::new());
         for acl in missing {
             let Some(reason) = objection(acl, (&own, &copied), &denials, policy) else {
@@ -76,7 +79,7 @@ impl Changes {
                 withheld.push(format!("ACL '{}' {why}", shown(acl)));
             }
         }
-        changes.removed.sort_by_key(|acl| acl.entry.permission == PermissionType::Deny);
+        changes.removed.lean_sort_by_key(|acl| acl.entry.permission == PermissionType::Deny);
         Ok(changes)
     }
 

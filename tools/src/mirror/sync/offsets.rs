@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::{
     admin::{Admin, PartitionOffsets, SurveyedGroup},
     error::{ClientError, Result},
@@ -140,7 +141,7 @@ fn raised(theirs: &Offsets, ours: &Offsets, ends: &PartitionOffsets) -> Offsets 
         });
         is_news.then(|| (key.clone(), moved(it, offset)))
     });
-    raised.collect()
+    raised.collect_map()
 }
 
 /// Moves each offset of the target that is beyond `ends` back to the end, because its group would

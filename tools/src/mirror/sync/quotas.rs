@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use millrace_engine::types::lean::LeanSort;
 use millrace_net::{
     client::{
         admin::{Admin, QuotaEntity, QuotaKind, QuotaName},
@@ -96,7 +97,7 @@ fn list(admin: &mut Admin) -> Result<BTreeMap<String, Quota>> {
             found => found?,
         };
         for mut it in found {
-            it.entity.sort_by_key(|(kind, _)| kind.name());
+            it.entity.lean_sort_by_key(|(kind, _)| kind.name());
             for (name, value) in it.values {
                 let key = key(&it.entity, &name);
                 quotas.insert(key, Quota { entity: it.entity.clone(), name, value: Some(value) });

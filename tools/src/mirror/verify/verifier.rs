@@ -8,6 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::{
     admin::Admin,
     error::{ClientError, Kind, Result},
@@ -55,7 +56,7 @@ pub fn differences(
         (key.clone(), Comparison::new(range.clone(), compacted.get(&*key.0) == Some(&true)))
     });
     let mut differences = BTreeMap::new();
-    for (key, result) in verifier.complete(comparisons.collect(), None)? {
+    for (key, result) in verifier.complete(comparisons.collect_map(), None)? {
         let difference = match result {
             Ok(findings) if findings.is_uneven => verifier.compare_keys(&key, &ranges[&key])?,
             result => result.err(),

@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use millrace_engine::{
     io::{Clock, buf::Chain, race},
-    types::TopicPartition,
+    types::{TopicPartition, lean::LeanCollect},
 };
 
 use self::{
@@ -132,7 +132,7 @@ async fn acknowledge(call: &Call<'_>, session: &Session, all: Acknowledgements) 
         let acknowledge = outcome.await.err().unwrap_or_default();
         (id, PartitionResult { acknowledge, ..PartitionResult::default() })
     });
-    results.await.into_iter().collect()
+    results.await.into_iter().collect_map()
 }
 
 async fn fetch(

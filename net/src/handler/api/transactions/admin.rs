@@ -10,7 +10,7 @@ use millrace_engine::{
         State, TRANSACTION_STATE_TOPIC,
         call::{Call, Partition, Refusal, Response, Summary},
     },
-    types::{PartitionIndex, ProducerId, ProducerIdAndEpoch, TopicPartition},
+    types::{PartitionIndex, ProducerId, ProducerIdAndEpoch, TopicPartition, lean::LeanCollect},
 };
 
 use super::{ask, code_of};
@@ -97,7 +97,7 @@ pub(in crate::handler) async fn list_transactions(
         !State::ALL.map(State::name).iter().chain(&TRANSIENT_STATES).any(|it| *it == name.as_str())
     };
     let unknown: BTreeSet<StrBytes> =
-        request.state_filters.iter().filter(is_unknown).cloned().collect();
+        request.state_filters.iter().filter(is_unknown).cloned().collect_set();
     // One listing at a time holds its memory.
     let _permit = broker.describing.acquire(1).await;
     match list(broker, &request).await {

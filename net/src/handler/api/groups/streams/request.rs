@@ -9,6 +9,7 @@ use millrace_engine::{
     },
     limits::STREAMS_ENDPOINT_HOST_BYTES_MAX,
     meta::{CLUSTER_METADATA, check_topic_name},
+    types::lean::{LeanCollect, LeanSort},
 };
 
 use crate::{
@@ -32,7 +33,7 @@ pub(super) fn translate(call: &Call<'_>, request: &Request) -> Result<Heartbeat,
         let subtopologies = it.subtopologies.iter().map(subtopology);
         let mut subtopologies: Vec<_> = subtopologies.collect();
         // Partition counts can depend on this order. Numbers are sorted by their value.
-        subtopologies.sort_by(|a, b| (a.id.len(), &a.id).cmp(&(b.id.len(), &b.id)));
+        subtopologies.lean_sort_by(|a, b| (a.id.len(), &a.id).cmp(&(b.id.len(), &b.id)));
         filled!(streams::Topology { epoch: it.epoch, subtopologies: subtopologies })
     });
     Ok(filled!(Heartbeat {
@@ -122,7 +123,10 @@ fn owned(request: &Request) -> Option<Tasks> {
 }
 
 fn offsets(offsets: &[TaskOffset]) -> TaskOffsets {
-    offsets.iter().map(|it| ((Arc::from(&*it.subtopology_id), it.partition), it.offset)).collect()
+    offsets
+        .iter()
+        .map(|it| ((Arc::from(&*it.subtopology_id), it.partition), it.offset))
+        .collect_map()
 }
 
 fn pairs(pairs: &[KeyValue]) -> Vec<(String, String)> {
