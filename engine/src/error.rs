@@ -87,20 +87,6 @@ impl Error {
         is_exhaustion_code(self.os_code)
     }
 
-    /// The old name of [`Error::is_out_of_resources`].
-    #[deprecated(note = "renamed to `is_out_of_resources`")]
-    #[must_use]
-    pub fn is_shortage(error: &io::Error) -> bool {
-        Self::is_out_of_resources(error)
-    }
-
-    /// The old name of [`Error::is_resource_exhaustion`].
-    #[deprecated(note = "renamed to `is_resource_exhaustion`")]
-    #[must_use]
-    pub fn is_of_shortage(&self) -> bool {
-        self.is_resource_exhaustion()
-    }
-
     /// Whether an I/O call failed because the disk is full.
     pub(crate) fn is_full(error: &io::Error) -> bool {
         matches!(error.raw_os_error(), Some(libc::ENOSPC | libc::EDQUOT))

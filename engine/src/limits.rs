@@ -6,7 +6,6 @@ mod acl;
 mod cluster;
 mod log;
 mod mirror;
-mod renamed;
 mod share_groups;
 mod streams;
 mod tier;
@@ -16,8 +15,10 @@ use std::time::Duration;
 
 pub(crate) use self::tier::*;
 pub use self::{
-    acl::*, cluster::*, log::*, mirror::*, renamed::*, share_groups::*, streams::*, transactions::*,
+    acl::*, cluster::*, log::*, mirror::*, share_groups::*, streams::*, transactions::*,
 };
+
+pub use crate::released::limits::*;
 
 /// The largest properties, TOML or YAML file that is read, in bytes.
 pub const SETTINGS_FILE_BYTES_MAX: u64 = 4 << 20;
@@ -278,10 +279,6 @@ const _: () = assert!(RECEIVE_BUFFERS_PER_CONNECTION * 2 <= RECEIVE_BUFFERS_PER_
 
 /// The average number of producers in a bucket of the copy-on-write producer map.
 pub const COW_MAP_BUCKET_ENTRIES: usize = 64;
-
-/// The former name of [`COW_MAP_BUCKET_ENTRIES`].
-#[deprecated(note = "renamed to `COW_MAP_BUCKET_ENTRIES`")]
-pub const SHARE_ENTRIES: usize = COW_MAP_BUCKET_ENTRIES;
 
 /// Producers whose snapshot is encoded on the shard's core, some 0.1 ms at most; that of more goes
 /// to the threads for long work.
@@ -580,11 +577,3 @@ pub const EVENT_LINES_PERIOD: Duration = Duration::from_secs(10);
 
 /// Characters of a group ID or a setting's value that such a line shows.
 pub const EVENT_TEXT_CHARS: usize = 255;
-
-/// The former name of [`POLLER_BUDGET_BYTES`].
-#[deprecated(note = "renamed to `POLLER_BUDGET_BYTES`")]
-pub const SWITCHBOARD_BUDGET_BYTES: usize = POLLER_BUDGET_BYTES;
-
-/// The former name of [`POLLER_READ_BYTES`].
-#[deprecated(note = "renamed to `POLLER_READ_BYTES`")]
-pub const SWITCHBOARD_READ_BYTES: usize = POLLER_READ_BYTES;

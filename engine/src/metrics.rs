@@ -15,6 +15,9 @@ use crate::{
     types::ShardId,
 };
 
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::page;
+
 /// One log directory as one shard sees it; may be read from any thread.
 #[derive(Clone, Debug)]
 pub struct DiskMetrics {
@@ -99,14 +102,7 @@ pub const DISK_METRICS: [DiskMetric; 5] = [
     },
 ];
 
-/// The disk metrics alone, in Prometheus's text format 0.0.4.
-#[deprecated(note = "read `DiskMetrics`, or scrape `millrace.metrics.listener` for all metrics")]
-#[must_use]
-pub fn page(disks: &[DiskMetrics]) -> String {
-    page_at(disks, io::monotonic_ns())
-}
-
-/// The same at `now_ns` of the monotonic clock.
+/// The disk metrics in Prometheus's text format 0.0.4, at `now_ns` of the monotonic clock.
 pub(crate) fn page_at(disks: &[DiskMetrics], now_ns: u64) -> String {
     let head = |name: &str, help: &str| {
         let kind = if name.ends_with("_total") { "counter" } else { "gauge" };

@@ -4,9 +4,68 @@
 #[cfg(test)]
 pub(crate) mod seeds;
 
-/// A bug that the model test must catch. This enum is released, so new bugs go into [`AnyBug`].
+#[cfg(feature = "fake-io")]
+pub use crate::released::planted::{Bug, plant};
+
+/// A bug that a model test or the simulator must catch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
+#[non_exhaustive]
+pub enum AnyBug {
+    /// A bug by its released name. Planting it plants the variant with the same name.
+    #[cfg(feature = "fake-io")]
+    Listed(Bug),
+    /// Let the replicas of a corrupt, truncated or missing journal stay eligible (rule 6).
+    TrustDamagedJournal,
+    /// Let Raft wait for the disk, and let a sick node keep the quorum.
+    KeepQuorumWhenSick,
+    /// Take a node for healthy although its metadata stands still or its disk is full.
+    TrustHeartbeats,
+    /// Take a node for healthy although one of its shards stands still.
+    IgnoreStuckShard,
+    /// Let a follower join the ISR that has the committed records but stores no others.
+    ReadmitStalledFollower,
+    /// Let producers write to a topic that is being copied (mirror rule 1).
+    ProduceToMirror,
+    /// Let the mirror append to a sealed topic (mirror rule 1).
+    CopyAfterSeal,
+    /// Append a mirrored batch at the log end, whatever its offset is (mirror rule 2).
+    CopyAtAnyOffset,
+    /// Acknowledge a mirrored batch before it is committed (mirror rule 2).
+    AcknowledgeUncommittedCopy,
+    /// Store a mirrored batch with the source's leader epoch (mirror rule 3).
+    KeepSourceEpoch,
+    /// Give out producer IDs from 0, as the source does (mirror rule 5).
+    ShareProducerIds,
+    /// Let producers write while a copied transaction is open (mirror rule 6).
+    OpenWithTransaction,
+    /// Confirm a share consumer's acknowledgement before its snapshot is saved.
+    AcknowledgeBeforeSave,
+    /// Save a share-partition for a leader whose token is void.
+    IgnoreShareToken,
+    /// Upload records that are not committed, or whose transaction is open (tier rule 1).
+    UploadUnstableRecords,
+    /// Write a manifest without a condition (tier rule 2).
+    OverwriteManifest,
+    /// Go on in the previous leader's term (tier rule 3).
+    KeepTerm,
+    /// Delete local records that the manifest lacks (tier rule 4).
+    DeleteBeforeUpload,
+    /// Take every unlisted object for an orphan, whatever its term is (tier rule 4).
+    SweepLaterTerms,
+    /// Lead after an unclean election without a look at the bucket (tier rule 5).
+    IgnoreBucketAfterUncleanElection,
+    /// Call an offset out of range while the manifest is unknown (tier rule 6).
+    ResetWhileUnknown,
+    /// Continue the backup of a compacted log although compaction has passed its end.
+    UploadAfterCompaction,
+    /// Let a slow node stop leading, although the other nodes are no faster.
+    WithdrawWheneverSlow,
+    /// Elect the first live replica that has not reported a loss, whatever its log holds.
+    ElectWithoutComparingLogs,
+    /// Hold an unclean election unasked once every replica has reported a loss.
+    ElectWhenAllAreEmpty,
+    /// Let a follower delete records that may have been committed (rule 5).
+    TruncateWithoutProof,
     /// Acknowledge once the device has taken the write, before any flush.
     AcknowledgeAtWrite,
     /// Let a flush cover a write that was still in flight when it was submitted.
@@ -61,97 +120,34 @@ pub enum Bug {
     SkipVerification,
 }
 
-/// A [`Bug`], or a bug that is not in that enum.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum AnyBug {
-    /// A variant of [`Bug`].
-    Listed(Bug),
-    /// Let the replicas of a corrupt, truncated or missing journal stay eligible (rule 6).
-    TrustDamagedJournal,
-    /// Let Raft wait for the disk, and let a sick node keep the quorum.
-    KeepQuorumWhenSick,
-    /// Take a node for healthy although its metadata stands still or its disk is full.
-    TrustHeartbeats,
-    /// Take a node for healthy although one of its shards stands still.
-    IgnoreStuckShard,
-    /// Let a follower join the ISR that has the committed records but stores no others.
-    ReadmitStalledFollower,
-    /// Let producers write to a topic that is being copied (mirror rule 1).
-    ProduceToMirror,
-    /// Let the mirror append to a sealed topic (mirror rule 1).
-    CopyAfterSeal,
-    /// Append a mirrored batch at the log end, whatever its offset is (mirror rule 2).
-    CopyAtAnyOffset,
-    /// Acknowledge a mirrored batch before it is committed (mirror rule 2).
-    AcknowledgeUncommittedCopy,
-    /// Store a mirrored batch with the source's leader epoch (mirror rule 3).
-    KeepSourceEpoch,
-    /// Give out producer IDs from 0, as the source does (mirror rule 5).
-    ShareProducerIds,
-    /// Let producers write while a copied transaction is open (mirror rule 6).
-    OpenWithTransaction,
-    /// Confirm a share consumer's acknowledgement before its snapshot is saved.
-    AcknowledgeBeforeSave,
-    /// Save a share-partition for a leader whose token is void.
-    IgnoreShareToken,
-    /// Upload records that are not committed, or whose transaction is open (tier rule 1).
-    UploadUnstableRecords,
-    /// Write a manifest without a condition (tier rule 2).
-    OverwriteManifest,
-    /// Go on in the previous leader's term (tier rule 3).
-    KeepTerm,
-    /// Delete local records that the manifest lacks (tier rule 4).
-    DeleteBeforeUpload,
-    /// Take every unlisted object for an orphan, whatever its term is (tier rule 4).
-    SweepLaterTerms,
-    /// Lead after an unclean election without a look at the bucket (tier rule 5).
-    IgnoreBucketAfterUncleanElection,
-    /// Call an offset out of range while the manifest is unknown (tier rule 6).
-    ResetWhileUnknown,
-    /// Continue the backup of a compacted log although compaction has passed its end.
-    UploadAfterCompaction,
-    /// Let a slow node stop leading, although the other nodes are no faster.
-    WithdrawWheneverSlow,
-    /// Elect the first live replica that has not reported a loss, whatever its log holds.
-    ElectWithoutComparingLogs,
-    /// Hold an unclean election unasked once every replica has reported a loss.
-    ElectWhenAllAreEmpty,
-    /// Let a follower delete records that may have been committed (rule 5).
-    TruncateWithoutProof,
-}
-
-impl From<Bug> for AnyBug {
-    fn from(bug: Bug) -> Self {
-        Self::Listed(bug)
-    }
-}
-
 #[cfg(any(test, feature = "fake-io"))]
 thread_local! {
     static PLANTED: std::cell::Cell<Option<AnyBug>> = const { std::cell::Cell::new(None) };
 }
 
-/// Plants a bug on this thread, or takes it away.
-#[cfg(any(test, feature = "fake-io"))]
-pub fn plant(bug: Option<Bug>) {
-    PLANTED.set(bug.map(AnyBug::from));
-}
-
-/// Plants any bug on this thread, until the next call of [`plant`].
+/// Plants a bug on this thread, until the next call or [`remove_planted`].
 #[cfg(any(test, feature = "fake-io"))]
 pub fn plant_any(bug: impl Into<AnyBug>) {
-    PLANTED.set(Some(bug.into()));
+    let bug = bug.into();
+    #[cfg(feature = "fake-io")]
+    let bug = bug.unlisted();
+    PLANTED.set(Some(bug));
+}
+
+/// Takes away the bug that is planted on this thread.
+#[cfg(any(test, feature = "fake-io"))]
+pub fn remove_planted() {
+    PLANTED.set(None);
 }
 
 /// Whether this bug is planted.
 #[cfg(any(test, feature = "fake-io"))]
-pub(crate) fn is_planted(bug: impl Into<AnyBug> + Copy) -> bool {
-    PLANTED.get() == Some(bug.into())
+pub(crate) fn is_planted(bug: AnyBug) -> bool {
+    PLANTED.get() == Some(bug)
 }
 
 /// Whether this bug is planted: never.
 #[cfg(not(any(test, feature = "fake-io")))]
-pub(crate) const fn is_planted(_bug: impl Into<AnyBug> + Copy) -> bool {
+pub(crate) const fn is_planted(_bug: AnyBug) -> bool {
     false
 }

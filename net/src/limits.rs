@@ -3,6 +3,9 @@
 
 use std::time::Duration;
 
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::{CONNECTIONS_HELD_BACK_MAX, PRODUCE_TURN_NS};
+
 /// Connections over their rate quota that a listener keeps open for the throttle delay. It closes
 /// further ones at once.
 pub const THROTTLED_CONNECTIONS_MAX: usize = 1_000;
@@ -491,14 +494,6 @@ pub const HTTP_LOGIN_PAUSE: Duration = Duration::from_millis(100);
 
 /// The characters of a name or a reason that an audit line shows.
 pub const AUDIT_TEXT_CHARS: usize = 300;
-
-/// The old name of [`PRODUCE_TIME_SLICE_NS`].
-#[deprecated(note = "renamed to `PRODUCE_TIME_SLICE_NS`")]
-pub const PRODUCE_TURN_NS: u64 = PRODUCE_TIME_SLICE_NS;
-
-/// The old name of [`THROTTLED_CONNECTIONS_MAX`].
-#[deprecated(note = "renamed to `THROTTLED_CONNECTIONS_MAX`")]
-pub const CONNECTIONS_HELD_BACK_MAX: usize = THROTTLED_CONNECTIONS_MAX;
 
 /// A shard of a cluster member reserves another block once it has fewer producer IDs than this.
 pub(crate) const PRODUCER_IDS_LOW: i64 = 500;

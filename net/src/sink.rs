@@ -20,7 +20,7 @@ use millrace_engine::{
 use crate::{
     limits::{SINK_BUDGET_BYTES, SINK_PARTITIONS, SINK_READ_BYTES},
     wire::{
-        ApiKey, Cursor, Decode, Encoder, ErrorCode, Grouped, Item, List, RequestHeader, Topic,
+        ApiHeader, ApiId, Cursor, Decode, Encoder, ErrorCode, Grouped, Item, List, Topic,
         api_versions::{ApiVersion, ApiVersionsResponse, Query},
         fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData},
         frame::request_length,
@@ -37,16 +37,19 @@ use crate::{
     },
 };
 
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::Conduct;
+
 /// Versions from before topics had ids.
 const OFFERED: [ApiVersion; 5] = [
-    offer(ApiKey::Produce, 0, 9),
-    offer(ApiKey::Fetch, 4, 12),
-    offer(ApiKey::Metadata, 0, 9),
-    offer(ApiKey::ApiVersions, 0, 4),
-    offer(ApiKey::InitProducerId, 0, 4),
+    offer(ApiId::Produce, 0, 9),
+    offer(ApiId::Fetch, 4, 12),
+    offer(ApiId::Metadata, 0, 9),
+    offer(ApiId::ApiVersions, 0, 4),
+    offer(ApiId::InitProducerId, 0, 4),
 ];
 
-const fn offer(key: ApiKey, min_version: i16, max_version: i16) -> ApiVersion {
+const fn offer(key: ApiId, min_version: i16, max_version: i16) -> ApiVersion {
     ApiVersion { api_key: key.code(), min_version, max_version }
 }
 
@@ -119,10 +122,10 @@ impl Sink {
 
     fn answer(&self, frame: &Chain, out: &mut Encoder) -> Option<Chain> {
         let mut body = Cursor::new(frame);
-        let RequestHeader { key, version, correlation_id: id, .. } =
-            RequestHeader::read(&mut body).ok()?;
+        let ApiHeader { key, version, correlation_id: id, .. } =
+            ApiHeader::parse(&mut body).ok()?;
         let answer = match key {
-            ApiKey::ApiVersions => match Query::read(body, version).ok()? {
+            ApiId::ApiVersions => match Query::read(body, version).ok()? {
                 Query::UnsupportedVersion => {
                     out.response(0, id, &ApiVersionsResponse::unsupported())
                 }
@@ -131,15 +134,15 @@ impl Sink {
                     out.response(version, id, &ApiVersionsResponse { api_keys, ..rest })
                 }
             },
-            ApiKey::Metadata => {
+            ApiId::Metadata => {
                 out.response(version, id, &self.describe(Decode::read(body, version).ok()?))
             }
-            ApiKey::InitProducerId => {
+            ApiId::InitProducerId => {
                 let mut response = InitProducerIdResponse::default();
                 response.producer_id = 1;
                 out.response(version, id, &response)
             }
-            ApiKey::Produce => {
+            ApiId::Produce => {
                 let request = ProduceRequest::read(body, version).ok()?;
                 let (topics, batches) = apart(request.topics.iter());
                 let topics = Grouped::Values { topics: &topics, partitions: &self.take(&batches)? };
@@ -148,7 +151,7 @@ impl Sink {
                 }
                 out.response(version, id, &ProduceResponse { topics, ..Default::default() })
             }
-            ApiKey::Fetch => {
+            ApiId::Fetch => {
                 let request = FetchRequest::read(body, version).ok()?;
                 let (topics, wanted) = apart(request.topics.iter());
                 let partitions = &self.fetch(&wanted, request.max_wait_ms)?;
@@ -237,7 +240,3 @@ fn apart<'a, P>(items: impl Iterator<Item = Item<'a, P>>) -> (Vec<Topic<'a>>, Ve
     });
     (topics, partitions)
 }
-
-/// The former name of [`SinkOptions`].
-#[deprecated(note = "renamed to `SinkOptions`")]
-pub type Conduct = SinkOptions;

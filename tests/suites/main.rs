@@ -63,6 +63,7 @@ mod protocol_levels;
 mod queue_kills;
 mod queue_tools;
 mod record_validation;
+mod released_api;
 mod restart_with_other_shards;
 mod retention_at_scale;
 mod rolling_upgrade;

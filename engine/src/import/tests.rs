@@ -13,12 +13,12 @@ use crate::{
     batch::{BatchBuilder, BatchOptions, HEADER_BYTES, NewRecord},
     io::{
         buf::Pool,
-        fake::{Mount, Random, Sim, StepFault, lone_mesh},
+        fake::{Mount, Random, Sim, StepFault},
     },
     log::{inspect, is_deleted_name},
     meta::Image,
     planted::seeds::{assert_caught, run_seeds, seeds},
-    shard::{LogDirectory, OfflinePartitions, Parts, Shard},
+    shard::{LogDirectory, OfflinePartitions, Shard, ShardSetup},
     types::{Offset, ShardId},
 };
 
@@ -187,20 +187,19 @@ fn start_shard(sim: &Sim, image: Arc<Image>) {
     let (env, pool, health) = (sim.env(), Pool::new(8 << 20), DiskHealth::new());
     let directory =
         |dir: &str| LogDirectory::new(&env, &pool, dir.into(), sim.disk(), health.clone());
-    let parts = Parts {
+    let setup = ShardSetup {
         id: ShardId(0),
         count: 1,
         directories: LOG_DIRS.map(directory).into(),
         env,
         pool,
-        mesh: lone_mesh(),
         absent: Vec::new(),
         offline: OfflinePartitions::default(),
         image,
         groups: crate::group::Settings::default(),
         quotas: crate::quota::Settings::default(),
     };
-    sim.block_on(Shard::start_alone(parts));
+    sim.block_on(Shard::start_alone(setup));
     sim.settle();
 }
 
@@ -228,5 +227,5 @@ fn nothing_is_half_imported_after_a_fault_at_any_step() {
 
 #[test]
 fn a_topic_that_is_made_before_its_names_are_durable_is_caught() {
-    assert_caught(Bug::ImportUnsyncedNames, 1, run);
+    assert_caught(AnyBug::ImportUnsyncedNames, 1, run);
 }

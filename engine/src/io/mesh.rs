@@ -143,7 +143,8 @@ impl<M: Send> Mesh<M> {
         poll_fn(|cx| self.poll_send(cx, to, &mut message)).await
     }
 
-    fn poll_send(
+    /// One step of [`Mesh::send`]. The message stays in its place while the queue is full.
+    pub(crate) fn poll_send(
         &self,
         cx: &mut Context<'_>,
         to: ShardId,

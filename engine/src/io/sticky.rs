@@ -18,7 +18,7 @@ use super::{
     health::DiskHealth,
     meter::Metering,
 };
-use crate::planted::{Bug, is_planted};
+use crate::planted::{AnyBug, is_planted};
 
 /// A disk that obeys the health of its file system; clones are the same disk.
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ impl<D: Disk> StickyDisk<D> {
 
     /// As [`Disk::flush`]; a failure names `path`, by which the operator knows which disk it is.
     pub(crate) async fn flush_for(&self, path: &Path) -> io::Result<()> {
-        if is_planted(Bug::FlushTwice) && self.disk.flush().await.is_ok() {
+        if is_planted(AnyBug::FlushTwice) && self.disk.flush().await.is_ok() {
             return Ok(());
         }
         change(&self.health, &self.metering, path, self.disk.flush()).await

@@ -396,29 +396,6 @@ impl<E: Env> Log<E> {
         flush::schedule(&self.shared);
         Ok(())
     }
-
-    /// The former name of [`Log::offsets`].
-    #[deprecated(note = "renamed to `offsets`")]
-    #[must_use]
-    pub fn marks(&self) -> LogOffsets {
-        self.offsets()
-    }
-
-    /// The former name of [`Log::dirty_ratio`].
-    #[deprecated(note = "renamed to `dirty_ratio`")]
-    #[must_use]
-    pub fn dirt(&self, now_ms: i64) -> Option<DirtyRatio> {
-        self.dirty_ratio(now_ms)
-    }
-
-    /// The former name of [`Log::quiesce`].
-    ///
-    /// # Errors
-    /// As [`Log::quiesce`].
-    #[deprecated(note = "renamed to `quiesce`")]
-    pub async fn stand_still(&self) -> Result<()> {
-        self.quiesce().await
-    }
 }
 
 /// Whether a durable-end record is due before anybody sees the opened log: it was Kafka's and is

@@ -74,10 +74,5 @@ pub use state::{
 pub(crate) use tiered::{OpenTransaction, ProducerSnapshot, SegmentSpan};
 pub use write::append::{AppendError, Appended};
 
-/// The former name of [`LogOffsets`].
-#[deprecated(note = "renamed to `LogOffsets`")]
-pub type Marks = LogOffsets;
-
-/// The former name of [`DirtyRatio`].
-#[deprecated(note = "renamed to `DirtyRatio`")]
-pub type Dirt = DirtyRatio;
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::{Dirt, Marks};

@@ -8,6 +8,7 @@ mod mirror;
 mod model;
 mod quotas;
 mod settings;
+mod stored_fields;
 
 use std::{
     path::Path,

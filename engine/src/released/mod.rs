@@ -1,8 +1,13 @@
-//! Released items that the engine no longer uses, because they cannot grow.
+//! Released items that the engine no longer uses, because they were renamed or cannot grow.
 //!
-//! Each is re-exported at its old path, and converts to or from the type that replaced it. No other
-//! module uses them, and nothing new is added to them. See `docs/rust-api.md`.
+//! Each is re-exported at its old path, and leads to the item that replaced it. No other
+//! module uses them, and they never grow. See `docs/rust-api.md`.
 
 pub(crate) mod cluster;
 pub(crate) mod commands;
+pub(crate) mod limits;
+#[cfg(feature = "fake-io")]
+pub(crate) mod planted;
 pub(crate) mod records;
+pub(crate) mod renamed;
+pub(crate) mod shard;

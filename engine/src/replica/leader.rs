@@ -6,7 +6,7 @@
 //! The controller raises that epoch when it refuses a proposal too, so a delayed copy is void.
 
 use crate::{
-    planted::{AnyBug, Bug, is_planted},
+    planted::{AnyBug, is_planted},
     types::{NodeId, Offset},
 };
 
@@ -186,13 +186,13 @@ impl Leader {
         }
         let awaited = self.followers.iter().filter(|follower| self.awaits(follower));
         let limit = awaited.map(|follower| follower.ack_end).min();
-        limit.filter(|_| !is_planted(Bug::CommitWithoutFollowers)).unwrap_or(Offset(i64::MAX))
+        limit.filter(|_| !is_planted(AnyBug::CommitWithoutFollowers)).unwrap_or(Offset(i64::MAX))
     }
 
     fn awaits(&self, follower: &Follower) -> bool {
         let proposed = self.proposal.as_ref().map(|it| &it.followers[..]).unwrap_or_default();
         let is_proposed = proposed.iter().any(|(node, _)| *node == follower.node);
-        if is_planted(Bug::TrustOwnProposal) && self.proposal.is_some() {
+        if is_planted(AnyBug::TrustOwnProposal) && self.proposal.is_some() {
             return is_proposed;
         }
         follower.is_in_isr || follower.is_joining || is_proposed

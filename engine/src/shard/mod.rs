@@ -80,22 +80,25 @@ pub use self::{
 };
 pub use crate::log::{ActiveProducer, CacheStatistics};
 
-use self::{
-    context::owner::owner_of, message::Message, messaging::postbox::Postbox, partition::Partition,
-};
+use self::{context::owner::owner_of, messaging::postbox::Postbox, partition::Partition};
 use crate::{
     group,
-    io::{Env, buf::Pool, mesh::Mesh},
+    io::{Env, buf::Pool},
     meta::{Directory, Image, Topic},
     quota,
     types::{PartitionIndex, ShardId, TopicPartition},
 };
 
-/// The former name of [`query`].
-#[deprecated(note = "renamed to `query`")]
-pub mod survey {
-    pub use super::query::{OpenLog, Query as Question, QueryResponse as Answer};
-}
+// What the conversions of released messages need.
+pub(crate) use self::{
+    api::query::OpenLogs,
+    groups::GroupCall,
+    messaging::outlet::{Closed, ConvertingMesh, Outlet},
+    requests::Request,
+};
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::survey;
+pub use crate::released::shard::Parts;
 
 /// A handle to the shard of the calling thread; clones are the same shard.
 pub struct Shard<E: Env> {
@@ -108,31 +111,46 @@ impl<E: Env> Clone for Shard<E> {
     }
 }
 
-/// What a shard is made of; see [`Shard::start`].
-pub struct Parts<E: Env> {
+/// What a shard is made of. See [`Shard::start_with`].
+#[non_exhaustive]
+pub struct ShardSetup<E: Env> {
     /// Which shard this is.
     pub id: ShardId,
-    /// How many there are.
+    /// The number of shards.
     pub count: u16,
-    /// The world.
+    /// The clock, tasks and randomness.
     pub env: E,
     /// The shard's buffers.
     pub pool: Pool,
-    /// The queues to and from the other shards.
-    pub mesh: Mesh<Message>,
-    /// The disks.
+    /// The log directories.
     pub directories: Vec<LogDirectory<E>>,
-    /// Data directories that the node had and that are gone: a partition that is nowhere at the
-    /// start may be in them.
-    pub absent: Vec<Directory>,
-    /// The offline partitions. All shards share this set.
-    pub offline: OfflinePartitions,
     /// The metadata to start from.
     pub image: Arc<Image>,
-    /// What the coordinators of consumer groups go by.
+    /// The node's former log directories that are missing. A partition that is not found at
+    /// startup may be in them.
+    pub absent: Vec<Directory>,
+    /// The offline partitions. All shards must share this set.
+    pub offline: OfflinePartitions,
+    /// The settings of the group coordinators.
     pub groups: group::Settings,
-    /// What the rates of clients with quotas are measured with; the same for all shards.
+    /// How the rates of clients with quotas are measured. It is the same for all shards.
     pub quotas: quota::Settings,
+}
+
+impl<E: Env> ShardSetup<E> {
+    /// A setup in which the other fields have their defaults.
+    #[must_use]
+    pub fn new(
+        id: ShardId,
+        count: u16,
+        env: E,
+        pool: Pool,
+        directories: Vec<LogDirectory<E>>,
+        image: Arc<Image>,
+    ) -> Self {
+        let (absent, offline, groups, quotas) = Default::default();
+        Self { id, count, env, pool, directories, image, absent, offline, groups, quotas }
+    }
 }
 
 /// Counters of one shard since its start.
@@ -231,6 +249,11 @@ impl<E: Env> Shard<E> {
         indexes
             .map(|index| TopicPartition { topic: topic.id, partition: PartitionIndex(index) })
             .filter(|partition| self.owner(*partition) == self.id())
+    }
+
+    /// Counts a message that is sent without the postbox.
+    pub(crate) fn count_hop(&self) {
+        self.postbox().count_hop();
     }
 
     fn postbox(&self) -> &Rc<Postbox<E>> {

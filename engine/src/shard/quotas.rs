@@ -16,7 +16,7 @@ use crate::{
     limits,
     meta::Image,
     quota::{Account, Clients, Key, Settings, Usage},
-    shard::{Shard, messaging::message::Message},
+    shard::{Shard, messaging::message::ShardMessage},
 };
 
 /// The clients that have quotas.
@@ -108,7 +108,7 @@ impl<E: Env> Shard<E> {
                 }
                 // A shard with a full queue is so slow that its clients are held back anyway.
                 let used = Arc::<[Usage]>::from(used);
-                shard.postbox().offer_to_all(|| Message::Usage(used.clone()));
+                shard.postbox().offer_to_all(|| ShardMessage::Usage(used.clone()));
             }
             shard.inner.accounts.telling.set(false);
         });

@@ -8,16 +8,16 @@ use crate::{
     shard::{
         Shard,
         messaging::{
-            message::{Envelope, Message},
+            message::{Envelope, ShardMessage},
             postbox::Waiter,
         },
         sync::join::Join,
     },
-    types::{PartitionIndex, ShardId, TopicId, TopicPartition},
+    types::ShardId,
 };
 
 /// A request that any shard can send to any other, or to itself.
-pub(super) trait Request<E: Env>: Send + Sync + 'static {
+pub(crate) trait Request<E: Env>: Send + Sync + 'static {
     type Response: Send + Sync + 'static;
 
     /// Serves the request on the shard that was asked. A shard's requests arrive here in the
@@ -34,10 +34,6 @@ pub(super) trait Stop {
 
 /// A request whose type is erased. It takes the serving shard, the requester and its token.
 type Handler<E> = Box<dyn FnOnce(&Shard<E>, ShardId, u64) + Send + Sync>;
-
-/// Fills the unused field of the message.
-const NO_PARTITION: TopicPartition =
-    TopicPartition { topic: TopicId([0; 16]), partition: PartitionIndex(-1) };
 
 impl<E: Env> Shard<E> {
     /// Has the shard `to` serve `request`. The response is `None` if that shard has ended.
@@ -69,9 +65,8 @@ impl<E: Env> Shard<E> {
     async fn send_to_other(&self, to: ShardId, request: impl Request<E>) -> Join<Envelope> {
         let handler: Handler<E> =
             Box::new(|shard, from, token| shard.respond(from, token, request));
-        let (join, from, request) = (Join::new(1), self.id(), Box::new(Envelope::new(handler)));
-        let message =
-            |token| Message::TransactionRequest { from, token, partition: NO_PARTITION, request };
+        let (join, from, request) = (Join::new(1), self.id(), Envelope::new(handler));
+        let message = |token| ShardMessage::Request { from, token, request };
         self.send_request(to, Waiter::Typed(join.slot(0)), message).await;
         join
     }
@@ -81,7 +76,7 @@ impl<E: Env> Shard<E> {
         &self,
         to: ShardId,
         waiter: Waiter,
-        message: impl FnOnce(u64) -> Message,
+        message: impl FnOnce(u64) -> ShardMessage,
     ) {
         if self.postbox().request(to, waiter, message).await.is_err() {
             self.begin_stop();
@@ -93,26 +88,14 @@ impl<E: Env> Shard<E> {
         request.open::<Handler<E>>()(self, from, token);
     }
 
+    /// Sends the response to the shard `to` once it is ready, without delaying the mailbox.
     fn respond(&self, to: ShardId, token: u64, request: impl Request<E>) {
-        let serving = request.serve(self.clone());
-        self.respond_with(to, async move {
-            let response = Box::new(Envelope::new(serving.await));
-            Message::TransactionResponse { token, response }
-        });
-    }
-
-    /// Sends `response` to the shard `to` once it is ready, without delaying the mailbox.
-    pub(super) fn respond_with(
-        &self,
-        to: ShardId,
-        response: impl Future<Output = Message> + 'static,
-    ) {
         assert_ne!(to, self.id(), "a shard serves its own requests without a message");
-        let postbox = self.postbox().clone();
+        let (serving, postbox) = (request.serve(self.clone()), self.postbox().clone());
         self.env().spawn(async move {
-            let response = response.await;
+            let response = Envelope::new(serving.await);
             postbox.count_hop();
-            postbox.post_message(to, response);
+            postbox.post_message(to, ShardMessage::Response { token, response });
         });
     }
 

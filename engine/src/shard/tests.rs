@@ -10,6 +10,7 @@ mod log_directories;
 mod metrics;
 mod moving;
 mod notices;
+mod released;
 mod shortage;
 mod stalled;
 mod starting;
@@ -29,6 +30,7 @@ use super::{
     calls::Call,
     join::Join,
     lifecycle::{deletion, images},
+    message::ShardMessage,
     requests::Stop,
     *,
 };
@@ -72,27 +74,16 @@ fn beside_a_silent_shard<T: Future<Output = ()> + 'static>(
 
 /// One of `count` shards, with one log directory.
 async fn start(
-    context: ShardContext<Message>,
+    context: ShardContext<ShardMessage>,
     path: PathBuf,
     count: u16,
     image: Arc<Image>,
 ) -> Shard<RealEnv> {
     let disk = RealDisk::open(&path).await.expect("opens");
     let directory = LogDirectory::new(&context.env, &context.pool, path, disk, DiskHealth::new());
-    let parts = Parts {
-        id: context.id,
-        count,
-        env: context.env,
-        pool: context.pool,
-        mesh: context.mesh,
-        directories: vec![directory],
-        absent: Vec::new(),
-        offline: OfflinePartitions::default(),
-        image,
-        groups: group::Settings::default(),
-        quotas: quota::Settings::default(),
-    };
-    Shard::start(parts).await
+    let setup =
+        ShardSetup::new(context.id, count, context.env, context.pool, vec![directory], image);
+    Shard::start_with(setup, context.mesh, None).await
 }
 
 /// The metadata of a new node in `dir` with one topic of two partitions.

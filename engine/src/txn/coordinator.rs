@@ -22,7 +22,7 @@ use crate::{
         TRANSACTION_CALLS_HELD, TRANSACTION_HOLD_MS, TRANSACTIONAL_ID_BYTES,
         TRANSACTIONAL_IDS_EXPIRED_AT_ONCE,
     },
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
     types::{ProducerId, ProducerIdAndEpoch},
 };
 
@@ -126,10 +126,10 @@ impl Coordinator {
         self.next_expiry_check_ms = now.monotonic_ms + self.settings.expiry_check_interval_ms;
         let markers = self.open.iter().filter_map(|id| markers_of(id, &self.transactions[id]));
         let mut out = Actions { markers: markers.collect(), ..Actions::default() };
-        if is_planted(Bug::ForgetPreparedMarkers) {
+        if is_planted(AnyBug::ForgetPreparedMarkers) {
             out.markers.iter_mut().for_each(|it| drop(it.partitions.pop_first()));
         }
-        if is_planted(Bug::AbortPreparedCommit) {
+        if is_planted(AnyBug::AbortPreparedCommit) {
             out.markers.iter_mut().for_each(|it| it.outcome = Marker::Abort);
         }
         out

@@ -32,7 +32,7 @@ use machine::Sickness;
 use millrace_engine::{
     io::fake::Random,
     notice::{self, Level},
-    planted::{AnyBug, Bug, plant, plant_any},
+    planted::{AnyBug, plant_any, remove_planted},
 };
 use store::Trouble;
 use tiers::{HIDDEN, REPLACED};
@@ -126,54 +126,53 @@ fn a_seed_replays_exactly() {
 
 /// Some seed must end with a violation that `counts`, and must pass without the bug.
 fn assert_found(
-    bug: impl Into<AnyBug>,
+    bug: AnyBug,
     run: impl Fn(u64) -> Result<u64, String>,
     counts: impl Fn(&str) -> bool,
 ) {
-    let bug: AnyBug = bug.into();
     plant_any(bug);
     let caught = (0..PLANTED_SEEDS).find(|seed| {
         let violation = run(*seed).err();
         println!("{bug:?}: seed {seed}: {violation:?}");
         violation.is_some_and(|it| counts(&it))
     });
-    plant(None);
+    remove_planted();
     let seed = caught.unwrap_or_else(|| panic!("{bug:?} was not caught"));
     run(seed).unwrap_or_else(|violation| panic!("seed {seed} without the bug: {violation}"));
 }
 
-fn assert_caught(bug: impl Into<AnyBug>, faults: &[Fault]) {
+fn assert_caught(bug: AnyBug, faults: &[Fault]) {
     assert_found(bug, |seed| run(seed, faults), |it| !it.starts_with(world::LIVENESS));
 }
 
 #[test]
 fn rule_1_a_commit_without_the_followers_is_caught() {
-    assert_caught(Bug::CommitWithoutFollowers, &[Fault::Pause, Fault::Heal]);
+    assert_caught(AnyBug::CommitWithoutFollowers, &[Fault::Pause, Fault::Heal]);
 }
 
 #[test]
 fn rule_2_a_leader_that_shrinks_the_isr_by_itself_is_caught() {
-    assert_caught(Bug::TrustOwnProposal, &[Fault::CutOffLeader]);
+    assert_caught(AnyBug::TrustOwnProposal, &[Fault::CutOffLeader]);
 }
 
 #[test]
 fn rule_3_a_follower_that_stays_with_its_old_leader_is_caught() {
-    assert_caught(Bug::FollowOldLeader, &[Fault::DeposedLeader]);
+    assert_caught(AnyBug::FollowOldLeader, &[Fault::DeposedLeader]);
 }
 
 #[test]
 fn rule_4_a_restarted_leader_in_its_old_epoch_is_caught() {
-    assert_caught(Bug::KeepEpochAfterRestart, &[Fault::LostTail]);
+    assert_caught(AnyBug::KeepEpochAfterRestart, &[Fault::LostTail]);
 }
 
 #[test]
 fn rule_5_a_follower_that_does_not_truncate_is_caught() {
-    assert_caught(Bug::SkipTruncation, &[Fault::CutOffLeader]);
+    assert_caught(AnyBug::SkipTruncation, &[Fault::CutOffLeader]);
 }
 
 #[test]
 fn rule_6_an_electable_replica_without_a_log_is_caught() {
-    assert_caught(Bug::TrustMissingReplica, &[Fault::WipeInOutage]);
+    assert_caught(AnyBug::TrustMissingReplica, &[Fault::WipeInOutage]);
 }
 
 #[test]
@@ -182,12 +181,7 @@ fn rule_6_an_electable_replica_with_a_damaged_journal_is_caught() {
 }
 
 /// Some seed with this one sick node must end with the `violation`.
-fn assert_harms(
-    bug: impl Into<AnyBug>,
-    fault: (Sickness, Target),
-    settings: &[&str],
-    violation: &str,
-) {
+fn assert_harms(bug: AnyBug, fault: (Sickness, Target), settings: &[&str], violation: &str) {
     let faults = [Fault::OneSickNode(fault.0, fault.1)];
     let run = |seed| run_world(World::with_settings(seed, settings), &faults);
     assert_found(bug, run, |it| it.starts_with(violation));
@@ -286,33 +280,33 @@ fn transactions_are_atomic_isolated_and_fenced() {
 }
 
 /// Some seed must violate the `rule` itself, whatever else the bug breaks.
-fn assert_violates(bug: impl Into<AnyBug>, rule: &str, faults: &[Fault]) {
+fn assert_violates(bug: AnyBug, rule: &str, faults: &[Fault]) {
     assert_found(bug, |seed| run_transactions(seed, faults), |it| it.starts_with(rule));
 }
 
 #[test]
 fn a_marker_that_a_fail_over_loses_breaks_atomicity() {
-    assert_violates(Bug::ForgetPreparedMarkers, "atomicity", &[Fault::InterruptedCommit]);
+    assert_violates(AnyBug::ForgetPreparedMarkers, "atomicity", &[Fault::InterruptedCommit]);
 }
 
 #[test]
 fn an_outcome_that_a_fail_over_changes_breaks_atomicity() {
-    assert_violates(Bug::AbortPreparedCommit, "atomicity", &[Fault::InterruptedCommit]);
+    assert_violates(AnyBug::AbortPreparedCommit, "atomicity", &[Fault::InterruptedCommit]);
 }
 
 #[test]
 fn a_read_past_the_last_stable_offset_breaks_isolation() {
-    assert_violates(Bug::ReadPastStableOffset, "isolation", &[Fault::Heal]);
+    assert_violates(AnyBug::ReadPastStableOffset, "isolation", &[Fault::Heal]);
 }
 
 #[test]
 fn a_late_write_that_is_not_verified_breaks_isolation() {
-    assert_violates(Bug::SkipVerification, "isolation", &[Fault::Heal]);
+    assert_violates(AnyBug::SkipVerification, "isolation", &[Fault::Heal]);
 }
 
 #[test]
 fn a_new_instance_with_the_old_epoch_breaks_fencing() {
-    assert_violates(Bug::KeepProducerEpoch, "fencing", &[Fault::Heal]);
+    assert_violates(AnyBug::KeepProducerEpoch, "fencing", &[Fault::Heal]);
 }
 
 fn run_mirrors(seed: u64, faults: &[Fault]) -> Result<u64, String> {

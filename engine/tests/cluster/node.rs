@@ -26,8 +26,8 @@ use millrace_engine::{
     log::{CleanerLimits, JournalOptions, replay_journals, replay_journals_after_kill},
     meta::Image,
     shard::{
-        History, LogDirectory, Loss, OfflinePartitions, Parts, Replication, Shard, Tiering,
-        join::Join, message::Message, owner_in_cluster,
+        History, LogDirectory, Loss, OfflinePartitions, Replication, Shard, ShardSetup, Tiering,
+        join::Join, message::ShardMessage, owner_in_cluster,
     },
     types::{ShardId, TopicPartition},
 };
@@ -66,7 +66,7 @@ pub struct Process {
     /// Each shard, once it has opened its logs.
     shards: RefCell<Vec<Option<Shard<FakeEnv>>>>,
     /// The queues to the shards, and the version of the last image that each was given.
-    feed: RefCell<Option<(Remote<Message>, Vec<u64>)>>,
+    feed: RefCell<Option<(Remote<ShardMessage>, Vec<u64>)>>,
     image: RefCell<Option<Arc<Image>>>,
     failure: RefCell<Option<String>>,
     /// It has reported the faults of its logs, and may be unfenced.
@@ -216,7 +216,7 @@ impl Process {
         let Some(((remote, given), image)) = feed.as_mut().zip(image) else { return };
         for (shard, given) in (0..).map(ShardId).zip(given) {
             if *given < image.version()
-                && remote.try_send(shard, Message::Image(image.clone())).is_ok()
+                && remote.try_send(shard, ShardMessage::Image(image.clone())).is_ok()
             {
                 *given = image.version();
             }
@@ -286,24 +286,16 @@ impl Startup {
         let (health, offline) = (DiskHealth::new(), OfflinePartitions::default());
         for ((id, env), mesh) in (0..).zip(&self.shard_envs).zip(meshes) {
             let pool = Pool::new(8 << 20);
-            let parts = Parts {
-                id: ShardId(id),
-                count: u16::try_from(count).expect("small"),
-                directories: vec![self.log_directory(env, &pool, health.clone())],
-                env: env.clone(),
-                pool,
-                mesh,
-                absent: Vec::new(),
-                offline: offline.clone(),
-                image: image.clone(),
-                groups: Default::default(),
-                quotas: Default::default(),
-            };
+            let directories = vec![self.log_directory(env, &pool, health.clone())];
+            let (count, image) = (u16::try_from(count).expect("small"), image.clone());
+            let mut setup =
+                ShardSetup::new(ShardId(id), count, env.clone(), pool, directories, image);
+            setup.offline = offline.clone();
             let (replication, process) = (self.replication(history), self.process.clone());
             let (node, slot, bucket) =
                 (self.node.clone(), join.slot(id.into()), self.bucket.clone());
             env.spawn(async move {
-                let shard = Box::pin(Shard::start_replicated(parts, replication)).await;
+                let shard = Box::pin(Shard::start_with(setup, mesh, Some(replication))).await;
                 process.shards.borrow_mut()[usize::from(id)] = Some(shard.clone());
                 node.watch(shard.vitals().expect("it is a member's"));
                 if process.is_scrubbing.get() {

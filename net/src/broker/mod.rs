@@ -43,7 +43,7 @@ use millrace_engine::{
     },
     meta::{Image, MetaHandle, writer},
     quota,
-    shard::{OfflinePartitions, Recovered, message::Message},
+    shard::{OfflinePartitions, Recovered, message::ShardMessage},
     types::ShardId,
 };
 
@@ -110,7 +110,7 @@ struct Ready {
 /// A running broker.
 pub struct Running {
     /// `None` on a node that is only a controller.
-    broker: Option<(Arc<Plan>, Shards<Message>)>,
+    broker: Option<(Arc<Plan>, Shards<ShardMessage>)>,
     control: Option<Control>,
     addresses: Vec<SocketAddr>,
     monitor: Arc<Monitor>,
@@ -378,11 +378,11 @@ fn membership(image: &Image) -> String {
     }
 }
 
-fn stop_shards(remote: &Remote<Message>) {
+fn stop_shards(remote: &Remote<ShardMessage>) {
     for shard in 0..remote.shards() {
         let shard = ShardId(u16::try_from(shard).expect("shards are bounded"));
         // A shard that has ended needs no stop.
-        let _ = remote.send(shard, Message::Stop);
+        let _ = remote.send(shard, ShardMessage::Stop);
     }
 }
 
@@ -399,11 +399,11 @@ fn publisher(
     })
 }
 
-fn give_to_all(remote: &Remote<Message>, image: &Arc<Image>) {
+fn give_to_all(remote: &Remote<ShardMessage>, image: &Arc<Image>) {
     for shard in 0..remote.shards() {
         let shard = ShardId(u16::try_from(shard).expect("shards are bounded"));
         // A shard that has ended needs no image.
-        let _ = remote.send(shard, Message::Image(image.clone()));
+        let _ = remote.send(shard, ShardMessage::Image(image.clone()));
     }
 }
 

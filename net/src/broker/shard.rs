@@ -19,7 +19,7 @@ use millrace_engine::{
     },
     limits::{CLEAN_KEYS_MAX_BYTES, CLEAN_KEYS_MIN_BYTES},
     log::{CleanerLimits, JournalOptions},
-    shard::{LogDirectory, Parts, Shard, Tiering, message::Message, signal::Signal},
+    shard::{LogDirectory, Shard, ShardSetup, Tiering, message::ShardMessage, signal::Signal},
 };
 
 use super::{Plan, Ready, accept, address_limit::AddressLimit};
@@ -32,7 +32,7 @@ use crate::{
     wire::Encoder,
 };
 
-pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
+pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
     let (shard, disks) = match open(context, &plan).await {
         Ok(opened) => opened,
         Err(error) => return plan.report(Err(error)),
@@ -128,7 +128,7 @@ fn start_tiering(shard: &Shard<RealEnv>, plan: &Plan) {
 }
 
 async fn open(
-    context: ShardContext<Message>,
+    context: ShardContext<ShardMessage>,
     plan: &Plan,
 ) -> Result<(Shard<RealEnv>, Vec<String>)> {
     let mut directories = Vec::with_capacity(plan.config.log_dirs.len());
@@ -154,23 +154,14 @@ async fn open(
     }
     let replication =
         plan.member.as_ref().map(|(control, _)| control.replication(&context.env, &context.pool));
-    let parts = Parts {
-        id: context.id,
-        count: u16::try_from(context.count).expect("shards are bounded"),
-        env: context.env,
-        pool: context.pool,
-        mesh: context.mesh,
-        directories,
-        absent: plan.meta.absent_directories().to_vec(),
-        offline: plan.offline.clone(),
-        image: plan.image.clone(),
-        groups: plan.config.groups.coordinator,
-        quotas: plan.quotas,
-    };
-    let shard = match replication {
-        Some(replication) => Box::pin(Shard::start_replicated(parts, replication)).await,
-        None => Shard::start(parts).await,
-    };
+    let ShardContext { id, count, pool, mesh, env } = context;
+    let count = u16::try_from(count).expect("shards are bounded");
+    let mut setup = ShardSetup::new(id, count, env, pool, directories, plan.image.clone());
+    setup.absent = plan.meta.absent_directories().to_vec();
+    setup.offline = plan.offline.clone();
+    setup.groups = plan.config.groups.coordinator;
+    setup.quotas = plan.quotas;
+    let shard = Box::pin(Shard::start_with(setup, mesh, replication)).await;
     if let Some(((control, _), vitals)) = plan.member.as_ref().zip(shard.vitals()) {
         control.watch(vitals);
     }

@@ -18,7 +18,7 @@ use super::{
     security::ClientSecurity,
 };
 use crate::wire::{
-    ApiKey, ErrorCode, Request,
+    ApiId, ErrorCode, Request,
     typed::{
         StrBytes,
         metadata::{MetadataRequest, MetadataRequestTopic},
@@ -376,8 +376,8 @@ impl Links {
 
 /// Fails if `link` leads to a controller listener, which describes the quorum and has no Metadata.
 fn refuse_controller(link: &Link, address: &str) -> Result<()> {
-    let offers = |key| link.versions().pick(key, i16::MAX).is_ok();
-    if offers(ApiKey::DescribeQuorum) && !offers(ApiKey::Metadata) {
+    let offers = |key| link.versions().pick_for(key, i16::MAX).is_ok();
+    if offers(ApiId::DescribeQuorum) && !offers(ApiId::Metadata) {
         let text = format!("{address} is a controller listener; use the address of a broker");
         return Err(ClientError::invalid(text));
     }

@@ -14,7 +14,6 @@ pub mod cluster;
 pub mod codes;
 pub mod config;
 pub mod consumer;
-mod deprecated;
 pub mod diagnosis;
 pub mod error;
 pub mod group;

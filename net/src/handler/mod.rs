@@ -7,7 +7,6 @@
 
 mod api;
 mod authorize;
-mod by_api_key;
 mod controller;
 mod row;
 mod shared;
@@ -25,7 +24,6 @@ use self::shared::call::Call;
 pub(crate) use self::shared::filled;
 pub use self::{
     api::produce,
-    by_api_key::{HANDLERS, kind, row},
     row::{Effect, Kind, Row},
     shared::{
         context::{Broker, Peer, Settings},
@@ -43,9 +41,14 @@ pub use self::{
 pub(crate) use self::{
     api::sasl::step as sasl_step,
     controller::{Controller, ControllerState},
-    shared::login_turns::LoginTurns,
+    shared::{login_turns::LoginTurns, semaphore::Permit},
 };
 use crate::wire::{ApiHeader, ApiId, Cursor};
+
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::{Room, Toll, patience};
+
+pub use crate::released::tables::{HANDLERS, kind, row};
 
 /// The row of an API; `None` for one that is not served.
 pub(crate) fn row_of(key: ApiId) -> Option<&'static Row<ApiId>> {
@@ -87,19 +90,4 @@ pub async fn run(
             None => None,
         },
     }
-}
-
-/// The old name of [`Semaphore`].
-#[deprecated(note = "renamed to `Semaphore`")]
-pub type Room = Semaphore;
-
-/// The old name of [`QuotaCharge`].
-#[deprecated(note = "renamed to `QuotaCharge`")]
-pub type Toll = QuotaCharge;
-
-/// The old home of [`ProduceTimeout`].
-#[deprecated(note = "use `handler::ProduceTimeout`")]
-pub mod patience {
-    /// The old name of `ProduceTimeout`.
-    pub type Patience = super::ProduceTimeout;
 }

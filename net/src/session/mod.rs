@@ -32,6 +32,9 @@ use crate::{
     },
 };
 
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::Turn;
+
 /// Whose a session is, for as long as it lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reader {
@@ -308,7 +311,3 @@ impl Drop for ActiveFetch {
         }
     }
 }
-
-/// The old name of [`ActiveFetch`].
-#[deprecated(note = "renamed to `ActiveFetch`")]
-pub type Turn = ActiveFetch;

@@ -6,8 +6,8 @@
 use std::borrow::Cow;
 
 use super::{
-    Api, ApiId, ApiKey, Cursor, Decode, DecodeError, Element, ErrorCode, Field, List, Message,
-    Request, SERVED_APIS, Sink,
+    Api, ApiId, Cursor, Decode, DecodeError, Element, ErrorCode, Field, List, Message, Request,
+    SERVED_APIS, Sink, message_api,
 };
 
 const THROTTLE_SINCE: i16 = 1;
@@ -30,7 +30,7 @@ pub enum Query<'a> {
 impl<'a> Query<'a> {
     /// Reads the body of a request of any version, also one that nobody knows yet.
     pub fn read(cursor: Cursor<'a>, version: i16) -> Result<Self, DecodeError> {
-        if !ApiKey::ApiVersions.serves(version) {
+        if !ApiId::ApiVersions.serves(version) {
             return Ok(Self::UnsupportedVersion);
         }
         let request = ApiVersionsRequest::read(cursor, version)?;
@@ -79,7 +79,7 @@ fn is_valid_software(text: &str) -> bool {
 }
 
 impl Message for ApiVersionsRequest<'_> {
-    const KEY: ApiKey = ApiKey::ApiVersions;
+    message_api!(ApiVersions);
 
     fn write<S: Sink>(&self, out: &mut S, version: i16) {
         if version >= FLEXIBLE_SINCE {
@@ -204,7 +204,7 @@ impl<'a> Decode<'a> for ApiVersionsResponse<'a> {
 }
 
 impl Message for ApiVersionsResponse<'_> {
-    const KEY: ApiKey = ApiKey::ApiVersions;
+    message_api!(ApiVersions);
 
     fn write<S: Sink>(&self, out: &mut S, version: i16) {
         out.i16(self.error_code.code());

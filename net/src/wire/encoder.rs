@@ -14,7 +14,7 @@ use millrace_engine::{
     types::TopicId,
 };
 
-use super::{ApiHeader, EncodeError, Field, Message, Request, RequestHeader};
+use super::{ApiHeader, EncodeError, Field, Message, Request};
 
 /// Bytes of the length in front of every frame.
 const LENGTH_BYTES: usize = 4;
@@ -220,15 +220,6 @@ impl Encoder {
     }
 
     /// A whole request frame with its length in front, as a client sends it.
-    pub fn request<R: Request>(
-        &mut self,
-        header: &RequestHeader<'_>,
-        body: &R,
-    ) -> Result<Chain, EncodeError> {
-        self.request_with(&header.with_api_id(), body)
-    }
-
-    /// As [`Self::request`], for any API that is served.
     pub fn request_with<R: Request>(
         &mut self,
         header: &ApiHeader<'_>,

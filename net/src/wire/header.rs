@@ -25,21 +25,6 @@ pub struct RequestHeader<'a, K = ApiKey> {
 /// The header of a request of any API that is served.
 pub type ApiHeader<'a> = RequestHeader<'a, ApiId>;
 
-impl<'a> RequestHeader<'a> {
-    /// As [`RequestHeader::parse`], but it also refuses the APIs that are newer than [`ApiKey`].
-    pub fn read(cursor: &mut Cursor<'a>) -> Result<Self, DecodeError> {
-        let ApiHeader { key, version, correlation_id, client_id } = ApiHeader::parse(cursor)?;
-        let key = key.key().ok_or(DecodeError::UnknownApi(key.code()))?;
-        Ok(Self { key, version, correlation_id, client_id })
-    }
-
-    pub(crate) fn with_api_id(&self) -> ApiHeader<'_> {
-        let Self { key, version, correlation_id, .. } = *self;
-        let client_id = self.client_id.as_deref().map(Cow::Borrowed);
-        ApiHeader { key: key.id(), version, correlation_id, client_id }
-    }
-}
-
 impl<'a> ApiHeader<'a> {
     /// Reads a header and leaves the cursor at the body, set to the encoding of its version.
     ///
@@ -51,8 +36,7 @@ impl<'a> ApiHeader<'a> {
         let correlation_id = cursor.i32()?;
         let key = ApiId::from_i16(raw_key).ok_or(DecodeError::UnknownApi(raw_key))?;
         if !key.serves(version) && key != ApiId::ApiVersions && !key.is_mirror_request(version) {
-            let key = key.key().ok_or(DecodeError::UnknownApi(raw_key))?;
-            return Err(DecodeError::UnsupportedVersion(key, version));
+            return Err(DecodeError::unsupported_version(key, version));
         }
         cursor.set_flexible(false);
         let client_id = cursor.nullable_string()?;
@@ -74,15 +58,7 @@ impl<'a> ApiHeader<'a> {
 
 /// Reads the header of a response to `key` in `version`: returns the correlation id and leaves the
 /// cursor at the body, set to the encoding of its version.
-pub fn response_correlation_id(
-    cursor: &mut Cursor<'_>,
-    key: ApiKey,
-    version: i16,
-) -> Result<i32, DecodeError> {
-    read_response_header(cursor, key.id(), version)
-}
-
-pub(super) fn read_response_header(
+pub(crate) fn read_response_header(
     cursor: &mut Cursor<'_>,
     key: ApiId,
     version: i16,

@@ -4,7 +4,7 @@ use std::fmt;
 
 use millrace_engine::{io::buf::Chain, limits::EVENT_TEXT_CHARS};
 
-use super::{ApiHeader, ApiId, ApiKey, DecodeError, versions::PRODUCE_SERVED_FROM};
+use super::{ApiHeader, ApiId, DecodeError, versions::PRODUCE_SERVED_FROM};
 
 /// A request that cannot be served, with as much of its header as can be read.
 pub(crate) struct InvalidRequest {
@@ -79,7 +79,7 @@ impl fmt::Display for InvalidRequest {
                 if is_kafka && usize::try_from(claimed).is_ok_and(|it| it > cap_bytes) =>
             {
                 write!(out, "{header} with {claimed} bytes, and the limit is {cap_bytes}")?;
-                match header.key == ApiKey::Produce.code() {
+                match header.key == ApiId::Produce.code() {
                     true => out.write_str(" (socket.request.max.bytes)"),
                     false => Ok(()),
                 }
@@ -93,7 +93,8 @@ impl fmt::Display for InvalidRequest {
                 write!(out, "{header}, which this listener does not support")
             }
             (Some(header), DecodeError::UnsupportedVersion(key, version)) => {
-                let min = if key == ApiKey::Produce { PRODUCE_SERVED_FROM } else { key.api().min };
+                let key = key.id();
+                let min = if key == ApiId::Produce { PRODUCE_SERVED_FROM } else { key.api().min };
                 let advice = if version < min { "; upgrade the client" } else { "" };
                 write!(
                     out,

@@ -39,18 +39,19 @@ pub use error::{DecodeError, EncodeError};
 pub use error_code::ErrorCode;
 pub use error_fields::ErrorCodes;
 pub use grouped::{Grouped, Item, Items, Topic};
-pub use header::{ApiHeader, RequestHeader, response_correlation_id};
+pub(crate) use header::read_response_header;
+pub use header::{ApiHeader, RequestHeader};
 pub(crate) use invalid::InvalidRequest;
 pub use list::{Element, Field, List};
 pub(crate) use message::message_api;
 pub use message::{Decode, Message, Request};
-pub use versions::{API_TABLE, Api, ApiId, ApiKey, SERVED_APIS};
+pub use versions::{Api, ApiId, SERVED_APIS};
 
-/// The old name of `testing`.
-#[deprecated(note = "renamed to `testing`")]
-pub mod entrances {
-    pub use super::testing::*;
-}
+pub use crate::released::api_key::{ApiKey, response_correlation_id};
+pub use crate::released::tables::API_TABLE;
+
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::entrances;
 
 #[cfg(test)]
 pub(crate) mod tests;

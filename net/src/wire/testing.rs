@@ -60,6 +60,8 @@ use super::{
     },
 };
 
+pub use crate::released::tables::ENTRANCES;
+
 /// What became of a frame.
 #[derive(Debug)]
 pub enum Outcome {
@@ -96,15 +98,10 @@ pub struct Entrance<K = ApiKey> {
 }
 
 macro_rules! entrances {
-    ([$($released:ident,)*] $($later:ident,)*) => {
-        /// The entrances of the APIs that have an [`ApiKey`].
-        pub const ENTRANCES: &[Entrance] = entrances!(KEY: $($released)*);
+    ($($request:ident,)*) => {
         /// The entrances of all APIs.
-        pub const ALL_ENTRANCES: &[Entrance<ApiId>] = entrances!(API: $($released)* $($later)*);
-    };
-    ($key:ident: $($request:ident)*) => {
-        &[$(
-            Entrance { key: $request::$key, is_request: true, pass: |encoder, frame, _| {
+        pub const ALL_ENTRANCES: &[Entrance<ApiId>] = &[$(
+            Entrance { key: $request::API, is_request: true, pass: |encoder, frame, _| {
                 outcome(|| {
                     let mut cursor = Cursor::new(frame);
                     let header = served_header(&mut cursor, $request::API)?;
@@ -112,18 +109,17 @@ macro_rules! entrances {
                     Ok(encoder.request_with(&header, &body)?)
                 })
             } },
-            Entrance { key: $request::$key, is_request: false, pass: |encoder, frame, version| {
+            Entrance { key: $request::API, is_request: false, pass: |encoder, frame, version| {
                 outcome(|| {
                     let (id, body) = $request::read_response(frame, version)?;
                     Ok(encoder.response(version, id, &body)?)
                 })
             } },
-        )*]
+        )*];
     };
 }
 
 entrances! {
-    [
     ProduceRequest,
     FetchRequest,
     ListOffsetsRequest,
@@ -185,7 +181,6 @@ entrances! {
     DescribeTopicPartitionsRequest,
     AddRaftVoterRequest,
     RemoveRaftVoterRequest,
-    ]
     GetTelemetrySubscriptionsRequest,
     PushTelemetryRequest,
     ShareGroupHeartbeatRequest,
@@ -210,8 +205,7 @@ fn outcome(pass: impl FnOnce() -> Result<Chain, Outcome>) -> Outcome {
 fn served_header<'a>(cursor: &mut Cursor<'a>, key: ApiId) -> Result<ApiHeader<'a>, DecodeError> {
     let header = ApiHeader::parse(cursor)?;
     if header.key != key || !key.serves(header.version) {
-        let key = header.key.key().ok_or(DecodeError::UnknownApi(header.key.code()))?;
-        return Err(DecodeError::UnsupportedVersion(key, header.version));
+        return Err(DecodeError::unsupported_version(header.key, header.version));
     }
     Ok(header)
 }

@@ -5,6 +5,8 @@
 //! (KAFKA-18659: older librdkafka stops compressing otherwise), and ApiVersions answers any
 //! version.
 
+use super::ApiKey;
+
 /// One API of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Api<K = ApiKey> {
@@ -19,23 +21,23 @@ pub struct Api<K = ApiKey> {
     pub flexible_from: i16,
 }
 
-/// Defines an enum of APIs and the table of their versions.
-macro_rules! api_enum {
-    ($(#[$attribute:meta])* $kind:ident, $table:ident;
-     $($name:ident = $code:literal: $min:literal - $max:literal, flexible $flexible:literal;)*) => {
-        $(#[$attribute])*
+/// Defines the enum of APIs and the table of their versions.
+macro_rules! api_table {
+    ($($name:ident = $code:literal: $min:literal - $max:literal, flexible $flexible:literal;)*) => {
+        /// An API that is served.
+        #[non_exhaustive]
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
-        pub enum $kind {
+        pub enum ApiId {
             $(#[doc = concat!("Kafka's `", stringify!($name), "`.")] $name = $code,)*
         }
 
-        #[doc = concat!("The versions of every [`", stringify!($kind), "`], by ascending key.")]
-        pub const $table: &[Api<$kind>] = &{
-            let mut rows = [$($kind::$name.api(),)*];
+        /// The versions of every [`ApiId`], by ascending key.
+        pub const SERVED_APIS: &[Api<ApiId>] = &{
+            let mut rows = [$(ApiId::$name.api(),)*];
             let (mut row, mut code) = (0, 0);
             while row < rows.len() {
-                if let Some(key) = $kind::from_i16(code) {
+                if let Some(key) = ApiId::from_i16(code) {
                     rows[row] = key.api();
                     row += 1;
                 }
@@ -44,7 +46,7 @@ macro_rules! api_enum {
             rows
         };
 
-        impl $kind {
+        impl ApiId {
             /// The API with this number on the wire.
             #[must_use]
             pub const fn from_i16(code: i16) -> Option<Self> {
@@ -96,24 +98,7 @@ macro_rules! api_enum {
     };
 }
 
-macro_rules! api_table {
-    ([$($released:tt)*] $($later:tt)*) => {
-        api_enum! {
-            /// An API that release 0.2.0 serves. Callers may match on it exhaustively, so later
-            /// APIs are only in [`ApiId`].
-            ApiKey, API_TABLE; $($released)*
-        }
-        api_enum! {
-            /// An API that is served.
-            #[non_exhaustive]
-            ApiId, SERVED_APIS; $($released)* $($later)*
-        }
-    };
-}
-
-// The rows in brackets are those of `ApiKey`. Add new APIs after them.
 api_table! {
-    [
     Produce = 0: 0 - 13, flexible 9;
     Fetch = 1: 4 - 18, flexible 12;
     ListOffsets = 2: 1 - 11, flexible 6;
@@ -175,7 +160,6 @@ api_table! {
     DescribeTopicPartitions = 75: 0 - 0, flexible 0;
     AddRaftVoter = 80: 0 - 1, flexible 0;
     RemoveRaftVoter = 81: 0 - 0, flexible 0;
-    ]
     GetTelemetrySubscriptions = 71: 0 - 0, flexible 0;
     PushTelemetry = 72: 0 - 0, flexible 0;
     ShareGroupHeartbeat = 76: 1 - 1, flexible 0;
@@ -195,20 +179,7 @@ pub const PRODUCE_SERVED_FROM: i16 = 3;
 /// The version that marks a request of [`super::mirror`]. It is not advertised.
 pub const MIRROR_VERSION: i16 = 10_000;
 
-impl ApiKey {
-    /// The same API as an [`ApiId`].
-    #[must_use]
-    pub const fn id(self) -> ApiId {
-        ApiId::from_i16(self.code()).expect("ApiId has every ApiKey")
-    }
-}
-
 impl ApiId {
-    /// The same API as an [`ApiKey`], unless it is newer than that type.
-    pub(crate) const fn key(self) -> Option<ApiKey> {
-        ApiKey::from_i16(self.code())
-    }
-
     /// Whether this key and version are those of a request of [`super::mirror`].
     pub(crate) const fn is_mirror_request(self, version: i16) -> bool {
         version == MIRROR_VERSION
@@ -222,6 +193,7 @@ impl ApiId {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::API_TABLE;
 
     #[test]
     fn rows_ascend_and_look_up() {

@@ -93,7 +93,7 @@ const ENGINE: [(&str, &[&str]); 30] = [
 ];
 
 /// Modules of `net` and the modules of it that each may name.
-const NET: [(&str, &[&str]); 17] = [
+const NET: [(&str, &[&str]); 18] = [
     ("limits", &[]),
     ("wire", &[]),
     ("security", &["wire", "limits"]),
@@ -110,6 +110,7 @@ const NET: [(&str, &[&str]); 17] = [
     ("client", &["security", "wire"]),
     ("sink", &["wire", "limits"]),
     ("broker", &["*"]),
+    ("released", &["*"]),
     ("lib", &["*"]),
 ];
 

@@ -39,7 +39,7 @@ const PARTS: [&str; 23] = [
     "run",
 ];
 
-const ROOT_TYPES: [&str; 3] = ["Shard", "Inner", "Parts"];
+const ROOT_TYPES: [&str; 3] = ["Shard", "Inner", "ShardSetup"];
 
 /// The part that owns each method of `Shard`, or each field of `Inner`.
 type Owners<'a> = BTreeMap<&'a str, &'a str>;

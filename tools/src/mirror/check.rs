@@ -16,7 +16,7 @@ use millrace_net::{
         cluster::TopicInfo,
         error::Result,
     },
-    wire::ApiKey,
+    wire::ApiId,
 };
 
 use super::{
@@ -203,7 +203,7 @@ impl Report {
             (vec![Describe, DescribeConfigs], vec![Read, DescribeConfigs]);
         if source.mirror_support()? == MirrorSupport::Ready {
             on_cluster.push(ClusterAction);
-        } else if source.supports(ApiKey::IncrementalAlterConfigs)? {
+        } else if source.supports_api(ApiId::IncrementalAlterConfigs)? {
             on_topics.push(AlterConfigs);
         } else {
             let line = "a source older than Kafka 2.3 can be copied but not fenced; stop its \
@@ -294,7 +294,7 @@ impl Report {
     }
 
     fn add_users(&mut self, source: &mut Admin, target: &mut Admin) -> Result<()> {
-        if !source.supports(ApiKey::DescribeUserScramCredentials)? {
+        if !source.supports_api(ApiId::DescribeUserScramCredentials)? {
             self.warnings.push(
                 "the source cannot list its SCRAM users; create them on the target".to_owned(),
             );

@@ -5,6 +5,9 @@ use crate::{
     group::{assignor::Assignment, record::consumer::Profile, state::State},
 };
 
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::{Beat, Beaten};
+
 /// The epochs by which a member says that it comes or goes.
 pub mod epoch {
     /// It joins, or joins again with nothing in its hands.
@@ -59,14 +62,6 @@ pub struct HeartbeatResponse {
     /// All that it may read; `None` where that has not changed.
     pub assignment: Option<Assignment>,
 }
-
-/// The former name of [`HeartbeatRequest`].
-#[deprecated(note = "renamed to `HeartbeatRequest`")]
-pub type Beat = HeartbeatRequest;
-
-/// The former name of [`HeartbeatResponse`].
-#[deprecated(note = "renamed to `HeartbeatResponse`")]
-pub type Beaten = HeartbeatResponse;
 
 /// A group of the consumer protocol as tools show it.
 #[derive(Clone, Debug, PartialEq, Eq)]

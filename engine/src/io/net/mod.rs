@@ -22,9 +22,8 @@ pub use self::{
     stream::Stream,
 };
 
-/// The former name of [`Poller`].
-#[deprecated(note = "renamed to `Poller`")]
-pub type Switchboard = Poller;
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::Switchboard;
 
 #[cfg(test)]
 mod tests;

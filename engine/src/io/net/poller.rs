@@ -129,12 +129,6 @@ impl Poller {
         Ok(())
     }
 
-    /// The former name of [`Poller::poll`].
-    #[deprecated(note = "renamed to `poll`")]
-    pub fn turn(&mut self, timeout: Duration) -> io::Result<()> {
-        self.poll(timeout)
-    }
-
     /// Lets every connection send; whether one has news for the caller.
     fn send_queued(&mut self) -> bool {
         let mut has_news = false;

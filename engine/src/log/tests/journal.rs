@@ -16,7 +16,7 @@ use crate::{
         AppendError, JournalOptions, Log, Settings, Volume, format::frame::Format, is_journal_name,
         replay_journals, state::tasks::journaled::JournalKind, write::flush,
     },
-    planted::{Bug, seeds::assert_caught},
+    planted::{AnyBug, seeds::assert_caught},
     types::Offset,
 };
 
@@ -165,7 +165,7 @@ fn delete(seed: u64) {
 fn no_entry_is_replayed_after_a_truncation_or_a_deletion() {
     for replace in [truncate, delete] {
         (0..20).for_each(replace);
-        assert_caught(Bug::KeepJournalEntries, 1, replace);
+        assert_caught(AnyBug::KeepJournalEntries, 1, replace);
     }
 }
 

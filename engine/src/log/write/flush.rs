@@ -34,7 +34,7 @@ use crate::{
             volume::{Volume, flush_queue::Group},
         },
     },
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
     types::Offset,
 };
 
@@ -222,7 +222,7 @@ fn begin<E: Env>(log: &Shared<E>) {
     let mut state = log.state.borrow_mut();
     assert!(state.writer.end() >= state.offsets.durable_end(), "durable bytes were written");
     state.tasks.preallocator.count_flush();
-    let target = if is_planted(Bug::CoverUnreaped) {
+    let target = if is_planted(AnyBug::CoverUnreaped) {
         state.writer.submitted_end()
     } else {
         state.writer.end()

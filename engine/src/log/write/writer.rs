@@ -13,7 +13,7 @@ use crate::{
     io::{DiskFile, Env, buf::IoRange},
     limits::{BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES},
     log::state::{FileOf, Shared, State, tail::Ranges},
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
     types::Offset,
 };
 
@@ -127,16 +127,16 @@ fn complete<E: Env>(shared: &Rc<Shared<E>>, write: &Write<FileOf<E>>, is_covered
         let mut state = shared.state.borrow_mut();
         assert!(write.end <= state.tail.end(), "only what was appended is written");
         let is_reserved = state.tasks.preallocator.may_be_reserved(state.writer.position());
-        if !is_covered || (is_reserved && !is_planted(Bug::TakeReservedForZeroed)) {
+        if !is_covered || (is_reserved && !is_planted(AnyBug::TakeReservedForZeroed)) {
             state.tasks.flusher.require_file_sync();
         }
         state.writer.complete(write.end, write.end_offset);
         let relaxed = !state.settings.flushes_every_message();
-        if relaxed || is_planted(Bug::AcknowledgeAtWrite) {
+        if relaxed || is_planted(AnyBug::AcknowledgeAtWrite) {
             state.offsets.acknowledge(write.end_offset);
         }
         // Without a flush to come, this tells the appends that wait for memory.
-        (relaxed || !state.tasks.flusher.is_required() || is_planted(Bug::AcknowledgeAtWrite))
+        (relaxed || !state.tasks.flusher.is_required() || is_planted(AnyBug::AcknowledgeAtWrite))
             .then_some(state.offsets)
     };
     flush::schedule(shared);

@@ -20,7 +20,7 @@ use crate::{
             registration::Registration,
         },
     },
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
     types::{LeaderEpoch, NodeId, PartitionIndex, TopicPartition},
 };
 
@@ -286,7 +286,7 @@ impl<'a> Decisions<'a> {
     ) {
         let (leader, replicas) = (state.leader, state.replicas.len());
         let configured = topic.config.min_insync_replicas;
-        let keeps = |node| is_planted(Bug::KeepEpochAfterRestart) && node == leader;
+        let keeps = |node| is_planted(AnyBug::KeepEpochAfterRestart) && node == leader;
         let mut isr: Replicas =
             state.isr.iter().copied().filter(|it| self.is_unfenced(*it) || keeps(*it)).collect();
         // Do not make the partition depend on replicas that may be dead too.

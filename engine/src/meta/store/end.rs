@@ -16,7 +16,7 @@ use crate::{
     error::{Error, Kind, Result},
     limits::METADATA_PREALLOCATE_BYTES,
     meta::records::record::MetaRecord,
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
 };
 
 /// `start`, the first bytes of a new log, with the room ahead of them.
@@ -35,7 +35,7 @@ impl Store {
         if !recovered.sealed {
             // Read back is not durable: the process may have been killed before its flush, and a
             // seal that reaches the disk before its frame makes a torn write look like damage.
-            if !is_planted(Bug::SealWhatWasFound) {
+            if !is_planted(AnyBug::SealWhatWasFound) {
                 self.flush()?;
             }
             self.write_seal()?;
@@ -53,7 +53,7 @@ impl Store {
         let mut bytes = Vec::new();
         file_format::put_frame(&mut bytes, self.next_index, records);
         self.put(&bytes)?;
-        if !is_planted(Bug::AnswerUnflushedMetadata) {
+        if !is_planted(AnyBug::AnswerUnflushedMetadata) {
             self.flush()?;
         }
         self.next_index += records.len() as u64;

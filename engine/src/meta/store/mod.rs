@@ -32,7 +32,7 @@ use crate::{
         health::DiskHealth,
     },
     limits,
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
     types::TopicId,
 };
 
@@ -536,7 +536,7 @@ fn sync_dir(dir: &Path, health: &DiskHealth) -> Result<()> {
 /// Makes the names durable that a start finds in `dir`: a process that was killed may have given
 /// them and not synced them, and a power cut would take all that is built on them.
 fn sync_found(dir: &Path, health: &DiskHealth) -> Result<()> {
-    if is_planted(Bug::BelieveFoundNames) { Ok(()) } else { sync_dir(dir, health) }
+    if is_planted(AnyBug::BelieveFoundNames) { Ok(()) } else { sync_dir(dir, health) }
 }
 
 fn open_dir(dir: &Path) -> Result<Box<dyn PlainFile>> {

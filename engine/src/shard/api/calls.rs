@@ -14,6 +14,9 @@ use crate::{
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::CallAnswer;
+
 /// An offset with its timestamp and leader epoch. A field that does not apply is -1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CallResponse {
@@ -25,12 +28,8 @@ pub struct CallResponse {
     pub leader_epoch: i32,
 }
 
-/// The old name of [`CallResponse`].
-#[deprecated(note = "renamed to `CallResponse`")]
-pub type CallAnswer = CallResponse;
-
 impl CallResponse {
-    pub(in crate::shard) const NONE: Self = Self { offset: -1, timestamp_ms: -1, leader_epoch: -1 };
+    pub(crate) const NONE: Self = Self { offset: -1, timestamp_ms: -1, leader_epoch: -1 };
 }
 
 impl<E: Env> Shard<E> {

@@ -6,7 +6,7 @@ use crate::{
     io::Env,
     shard::{
         Shard,
-        messaging::message::{Arrival, Message},
+        messaging::message::{Arrival, ShardMessage},
         sync::signal::Signal,
     },
     types::ShardId,
@@ -37,7 +37,7 @@ impl<E: Env> Shard<E> {
         if to == self.id() {
             self.inner.connections.add(arrival);
         } else {
-            self.postbox().post_message(to, Message::Connection(arrival));
+            self.postbox().post_message(to, ShardMessage::Connection(arrival));
         }
     }
 

@@ -5,7 +5,8 @@
 
 use std::path::Path;
 
-pub use crate::shard::values::query::{OpenLog, Query, QueryResponse};
+pub use crate::released::shard::{Query, QueryResponse};
+pub use crate::shard::values::query::OpenLog;
 use crate::{
     io::{Disk, Env, Space},
     log::ActiveProducer,
@@ -70,7 +71,7 @@ impl<E: Env> Shard<E> {
 }
 
 /// Asks a shard for its open logs, and for the copies that are to replace some of them.
-pub(in crate::shard) struct OpenLogs;
+pub(crate) struct OpenLogs;
 
 impl<E: Env> Request<E> for OpenLogs {
     type Response = Vec<OpenLog>;

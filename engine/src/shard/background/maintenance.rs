@@ -61,12 +61,6 @@ impl<E: Env> Shard<E> {
         };
     }
 
-    /// The former name of [`Shard::run_maintenance`].
-    #[deprecated(note = "renamed to `run_maintenance`")]
-    pub async fn run_upkeep(self, interval: Duration) {
-        self.run_maintenance(interval).await;
-    }
-
     fn report_slow_disks(&self) {
         for directory in self.log_directories() {
             if let Some(slow) = directory.disk.metering().take_slow_flushes() {

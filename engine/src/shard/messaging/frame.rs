@@ -128,7 +128,7 @@ pub(in crate::shard) fn key_of(partition: TopicPartition) -> PartitionKey {
     PartitionKey { topic: partition.topic.0, partition: partition.partition.0 }
 }
 
-pub(in crate::shard) fn partition_of(key: PartitionKey) -> TopicPartition {
+pub(crate) fn partition_of(key: PartitionKey) -> TopicPartition {
     TopicPartition { topic: TopicId(key.topic), partition: PartitionIndex(key.partition) }
 }
 

@@ -3,22 +3,17 @@
 use std::{any::Any, panic::AssertUnwindSafe, sync::Arc};
 
 use crate::{
-    group::call::{Call, Outcome},
     io::{
         buf::Chain,
         net::{Accepted, Incoming},
     },
     meta::Image,
     quota::Usage,
-    shard::{
-        messaging::frame::Frame,
-        values::{
-            produce::ClaimedBatch,
-            query::{Query, QueryResponse},
-        },
-    },
-    types::{ShardId, TopicPartition},
+    shard::{messaging::frame::Frame, values::produce::ClaimedBatch},
+    types::ShardId,
 };
+
+pub use crate::released::shard::Message;
 
 /// A connection that some shard accepted and another may serve.
 pub struct Arrival {
@@ -41,9 +36,10 @@ impl Envelope {
     }
 }
 
-#[expect(clippy::large_enum_variant, reason = "the hot one is the large one; no box")]
 /// A message to a shard, from another shard or from the control thread.
-pub enum Message {
+#[expect(clippy::large_enum_variant, reason = "the hot one is the large one; no box")]
+#[non_exhaustive]
+pub enum ShardMessage {
     /// A header with its payload handle (empty for most).
     Data {
         /// The sending shard.
@@ -59,26 +55,6 @@ pub enum Message {
     Connection(Arrival),
     /// A replication link that a follower has opened, from the control thread.
     Follower(Incoming),
-    /// A request to a group coordinator.
-    #[deprecated(note = "shards no longer send it")]
-    GroupCall {
-        /// The requesting shard.
-        from: ShardId,
-        /// The asking shard's token.
-        token: u64,
-        /// The coordinator's partition.
-        partition: TopicPartition,
-        /// The request.
-        call: Box<Call>,
-    },
-    /// The response to `GroupCall`.
-    #[deprecated(note = "shards no longer send it")]
-    GroupAnswer {
-        /// The asking shard's token.
-        token: u64,
-        /// The coordinator's response.
-        outcome: Box<Outcome>,
-    },
     /// A transactional batch. Its response is that of any other produce.
     Claimed {
         /// The requesting shard.
@@ -88,42 +64,21 @@ pub enum Message {
         /// The request.
         batch: Box<ClaimedBatch>,
     },
-    /// A typed request of any kind. It uses this released variant because a new one would break
-    /// callers that match on all variants.
-    TransactionRequest {
+    /// A typed request of any kind.
+    Request {
         /// The requesting shard.
         from: ShardId,
         /// The asking shard's token.
         token: u64,
-        /// Unused: the request itself names its partition.
-        partition: TopicPartition,
         /// The request.
-        request: Box<Envelope>,
+        request: Envelope,
     },
-    /// The response to `TransactionRequest`.
-    TransactionResponse {
+    /// The response to `Request`.
+    Response {
         /// The asking shard's token.
         token: u64,
         /// The response.
-        response: Box<Envelope>,
-    },
-    /// A cross-shard query, whose response can have any size.
-    #[deprecated(note = "shards no longer send it")]
-    Question {
-        /// The requesting shard.
-        from: ShardId,
-        /// The asking shard's token.
-        token: u64,
-        /// The request.
-        question: Query,
-    },
-    /// The response to `Question`.
-    #[deprecated(note = "shards no longer send it")]
-    Answer {
-        /// The asking shard's token.
-        token: u64,
-        /// What there is.
-        answer: Box<QueryResponse>,
+        response: Envelope,
     },
     /// What clients with quotas have used on another shard.
     Usage(Arc<[Usage]>),

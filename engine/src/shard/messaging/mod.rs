@@ -5,5 +5,6 @@
 
 pub mod frame;
 pub mod message;
+pub(super) mod outlet;
 mod pending;
 pub(super) mod postbox;

@@ -11,11 +11,12 @@ use std::{
 
 use super::{
     frame::{Frame, Header},
-    message::{Envelope, Message},
+    message::{Envelope, ShardMessage},
+    outlet::{Closed, Outlet},
     pending::Pending,
 };
 use crate::{
-    io::{Env, buf::Chain, mesh::Mesh},
+    io::{Env, buf::Chain},
     shard::{
         sync::join::Slot,
         values::{fetched::Fetched, produce::Produced},
@@ -31,29 +32,21 @@ pub(in crate::shard) enum Waiter {
     Typed(Slot<Envelope>),
 }
 
-/// The receiving shard has ended, so the process is stopping.
-pub(in crate::shard) struct Closed;
-
-/// One shard's end of the queues between the shards.
+/// One shard's outgoing messages, and its requests that await a response.
 pub(in crate::shard) struct Postbox<E: Env> {
     id: ShardId,
     env: E,
-    mesh: Mesh<Message>,
+    outlet: Outlet,
     pending: RefCell<Pending<Waiter>>,
     /// The responses that found a full queue, by target shard.
-    outbox: RefCell<Vec<VecDeque<Message>>>,
+    outbox: RefCell<Vec<VecDeque<ShardMessage>>>,
     hops: Cell<u64>,
 }
 
 impl<E: Env> Postbox<E> {
-    pub(in crate::shard) fn new(id: ShardId, count: u16, env: E, mesh: Mesh<Message>) -> Rc<Self> {
+    pub(in crate::shard) fn new(id: ShardId, count: u16, env: E, outlet: Outlet) -> Rc<Self> {
         let outbox = RefCell::new((0..count).map(|_| VecDeque::new()).collect());
-        Rc::new(Self { id, env, mesh, pending: RefCell::default(), outbox, hops: Cell::new(0) })
-    }
-
-    /// Waits for the next message to this shard.
-    pub(in crate::shard) async fn receive(&self) -> Message {
-        self.mesh.recv().await
+        Rc::new(Self { id, env, outlet, pending: RefCell::default(), outbox, hops: Cell::new(0) })
     }
 
     /// Sends the request that `request` builds for a token, and waits for space in the queue. If
@@ -62,13 +55,13 @@ impl<E: Env> Postbox<E> {
         &self,
         to: ShardId,
         waiter: Waiter,
-        request: impl FnOnce(u64) -> Message,
+        request: impl FnOnce(u64) -> ShardMessage,
     ) -> Result<(), Closed> {
         assert_ne!(to, self.id, "a shard handles its own requests without a message");
         let token = self.pending.borrow_mut().insert(waiter);
         let mut unsent = Unsent { postbox: self, token: Some(token) };
         self.count_hop();
-        self.mesh.send(to, request(token)).await.map_err(|_| Closed)?;
+        self.outlet.send(to, request(token)).await?;
         unsent.token = None;
         Ok(())
     }
@@ -85,8 +78,8 @@ impl<E: Env> Postbox<E> {
     }
 
     /// Builds a message of this shard from a header and a payload.
-    pub(in crate::shard) fn frame(&self, header: &Header, payload: Chain) -> Message {
-        Message::Data { from: self.id, frame: Frame::encode(header), payload }
+    pub(in crate::shard) fn frame(&self, header: &Header, payload: Chain) -> ShardMessage {
+        ShardMessage::Data { from: self.id, frame: Frame::encode(header), payload }
     }
 
     /// Sends a response without waiting. If the queue is full, the response goes out later.
@@ -101,10 +94,10 @@ impl<E: Env> Postbox<E> {
     }
 
     /// Sends a message to each other shard whose queue has space for it.
-    pub(in crate::shard) fn offer_to_all(&self, message: impl Fn() -> Message) {
+    pub(in crate::shard) fn offer_to_all(&self, message: impl Fn() -> ShardMessage) {
         for other in self.others() {
             self.count_hop();
-            drop(self.mesh.try_send(other, message()));
+            drop(self.outlet.try_send(other, message()));
         }
     }
 
@@ -128,14 +121,14 @@ impl<E: Env> Postbox<E> {
     }
 
     /// As [`Postbox::post`], for a message that is not a frame. It counts no hop.
-    pub(in crate::shard) fn post_message(self: &Rc<Self>, to: ShardId, message: Message) {
+    pub(in crate::shard) fn post_message(self: &Rc<Self>, to: ShardId, message: ShardMessage) {
         let mut outbox = self.outbox.borrow_mut();
         let waiting = outbox.get_mut(usize::from(to.0)).expect("there is such a shard");
         if !waiting.is_empty() {
             waiting.push_back(message);
             return;
         }
-        let Err(message) = self.mesh.try_send(to, message) else { return };
+        let Some(message) = self.outlet.try_send(to, message) else { return };
         waiting.push_back(message);
         drop(outbox);
         let postbox = self.clone();
@@ -147,16 +140,16 @@ impl<E: Env> Postbox<E> {
             // The entry stays in place while it is sent, so that nothing overtakes it.
             let Some(message) = self.take_outbox(to) else { return };
             // A shard that has ended needs no response.
-            let _ = self.mesh.send(to, message).await;
+            let _ = self.outlet.send(to, message).await;
             self.outbox.borrow_mut()[usize::from(to.0)].pop_front();
         }
     }
 
     /// The next message for `to`, with a placeholder left in its place.
-    fn take_outbox(&self, to: ShardId) -> Option<Message> {
+    fn take_outbox(&self, to: ShardId) -> Option<ShardMessage> {
         let mut outbox = self.outbox.borrow_mut();
         let front = outbox[usize::from(to.0)].front_mut()?;
-        Some(std::mem::replace(front, Message::Stop))
+        Some(std::mem::replace(front, ShardMessage::Stop))
     }
 }
 

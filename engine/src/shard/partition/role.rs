@@ -6,7 +6,7 @@ use super::Partition;
 use crate::{
     io::{Env, link::Link},
     log::LogOffsets,
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
     replica::Leader,
     shard::failure::Failure,
     types::{LeaderEpoch, NodeId, Offset},
@@ -77,7 +77,7 @@ impl<E: Env> Partition<E> {
                 self.listeners.end_leadership();
                 self.notify_watchers();
             }
-            Role::Follower(_) if is_planted(Bug::FollowOldLeader) => {}
+            Role::Follower(_) if is_planted(AnyBug::FollowOldLeader) => {}
             Role::Follower(subscription) => {
                 subscription.end();
                 self.notify_watchers();

@@ -16,7 +16,7 @@ use crate::{
     log::{Interruption, LossMarker},
     meta::{Image, NO_LEADER, PartitionState},
     peer::control::{PartitionAction, ReportedLog},
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
     shard::{
         Shard,
         partition::{Partition, events::FaultKind},
@@ -132,7 +132,7 @@ impl<E: Env> Shard<E> {
         id: TopicPartition,
     ) -> Result<()> {
         let replicator =
-            self.inner.replicator.get().filter(|_| !is_planted(Bug::TrustMissingReplica));
+            self.inner.replicator.get().filter(|_| !is_planted(AnyBug::TrustMissingReplica));
         let kind = replicator.and_then(|it| it.faults.expected.borrow().get(&id).copied());
         let Some(kind) = kind else { return Ok(()) };
         self.raise_fault(id, kind);

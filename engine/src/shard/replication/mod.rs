@@ -58,7 +58,7 @@ use crate::{
     types::{NodeId, TopicPartition},
 };
 
-/// What a shard of a cluster member needs beyond [`super::Parts`].
+/// What a shard of a cluster member needs beyond [`super::ShardSetup`].
 pub struct Replication {
     /// Opens links to leaders.
     pub network: Rc<dyn Network>,

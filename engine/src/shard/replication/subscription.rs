@@ -20,7 +20,7 @@ use crate::{
     },
     log::AppendError,
     peer::replication::{Subscribe, ToFollower, ToLeader},
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
     replica,
     shard::{
         Shard,
@@ -187,7 +187,7 @@ impl<E: Env> Subscription<E> {
                     self.leader_start.set(Offset(log_start));
                     self.adopt_start(shard, &partition);
                 }
-                if is_planted(Bug::FollowOldLeader) {
+                if is_planted(AnyBug::FollowOldLeader) {
                     self.request_turn();
                 }
             }

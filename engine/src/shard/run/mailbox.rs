@@ -2,12 +2,12 @@
 
 use crate::{
     batch::{self, Accepted},
-    io::{Env, buf::Chain},
+    io::{Env, buf::Chain, mesh::Mesh},
     shard::{
         Shard,
         messaging::{
             frame::{Header, partition_of},
-            message::Message,
+            message::ShardMessage,
         },
         partition::{Partition, reply::ProduceReply},
         requests::Stop,
@@ -17,42 +17,34 @@ use crate::{
 
 impl<E: Env> Shard<E> {
     /// Takes messages in order for as long as the shard lives.
-    pub(in crate::shard) async fn run_mailbox(self) {
+    pub(super) async fn run_mailbox(self, mesh: Mesh<ShardMessage>) {
         loop {
-            match self.postbox().receive().await {
-                Message::Data { from, frame, payload } => {
-                    let header = frame.decode().expect("frames are made in this process");
-                    self.take(from, header, payload);
-                }
-                Message::Image(image) => self.receive_image(image),
-                Message::Follower(socket) => self.accept_follower(socket),
-                Message::Connection(arrival) => self.inner.connections.add(arrival),
-                Message::Claimed { from, token, batch } => {
-                    self.take_claimed(*batch, ProduceReply::Remote(from, token))
-                }
-                Message::TransactionRequest { from, token, request, .. } => {
-                    self.take_request(from, token, *request)
-                }
-                Message::TransactionResponse { token, response } => {
-                    self.take_response(token, *response)
-                }
-                Message::Usage(used) => self.learn_usage(&used),
-                Message::Stop => self.begin_stop(),
-                #[expect(deprecated, reason = "released requests are still served")]
-                Message::GroupCall { from, token, partition, call } => {
-                    self.serve_released_group_call(from, token, partition, *call);
-                }
-                #[expect(deprecated, reason = "released requests are still served")]
-                Message::Question { from, token, question } => {
-                    self.serve_released_query(from, token, question);
-                }
-                #[expect(deprecated, reason = "no request of a shard waits for these responses")]
-                Message::GroupAnswer { .. } | Message::Answer { .. } => {}
-            }
+            self.take_message(mesh.recv().await);
         }
     }
 
-    fn take(&self, from: ShardId, header: Header, payload: Chain) {
+    pub(crate) fn take_message(&self, message: ShardMessage) {
+        match message {
+            ShardMessage::Data { from, frame, payload } => {
+                let header = frame.decode().expect("frames are made in this process");
+                self.take_frame(from, header, payload);
+            }
+            ShardMessage::Image(image) => self.receive_image(image),
+            ShardMessage::Follower(socket) => self.accept_follower(socket),
+            ShardMessage::Connection(arrival) => self.inner.connections.add(arrival),
+            ShardMessage::Claimed { from, token, batch } => {
+                self.take_claimed(*batch, ProduceReply::Remote(from, token));
+            }
+            ShardMessage::Request { from, token, request } => {
+                self.take_request(from, token, request)
+            }
+            ShardMessage::Response { token, response } => self.take_response(token, response),
+            ShardMessage::Usage(used) => self.learn_usage(&used),
+            ShardMessage::Stop => self.begin_stop(),
+        }
+    }
+
+    pub(crate) fn take_frame(&self, from: ShardId, header: Header, payload: Chain) {
         assert_ne!(from, self.id(), "a shard sends no data to itself");
         match header {
             Header::Produce { token, partition, acks, now_ms, batch } => {
@@ -75,10 +67,8 @@ impl<E: Env> Shard<E> {
                     Partition::unwatch(&found, from, watch);
                 }
             }
-            Header::Call { token, partition, call, argument } => {
-                self.serve_released_call(from, token, partition_of(partition), call, argument);
-            }
-            Header::CallDone { .. } => {}
+            // No shard sends these. A call is served only on the queues of the released `Message`.
+            Header::Call { .. } | Header::CallDone { .. } => {}
             Header::Drained { shard } => self.other_drained(ShardId(shard)),
             Header::Retired { shard, version } => self.other_retired(ShardId(shard), version),
             Header::Applied { shard, version } => self.other_applied(ShardId(shard), version),

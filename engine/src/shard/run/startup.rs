@@ -7,15 +7,15 @@ use std::{
 
 use super::shutdown::Drained;
 use crate::{
-    io::Env,
+    io::{Env, mesh::Mesh},
     shard::{
-        Inner, Parts, Shard,
+        Inner, Shard, ShardSetup,
         api::connections::Connections,
         context::Context,
         delivery::Deliveries,
         groups,
         lifecycle::{images::Applied, moving::Moves},
-        messaging::postbox::Postbox,
+        messaging::{message::ShardMessage, outlet::Outlet, postbox::Postbox},
         partition::{table::Table, unopened::Unopened},
         quotas::Accounts,
         replication::{Replication, Replicator, Vitals},
@@ -27,52 +27,57 @@ use crate::{
 impl<E: Env> Shard<E> {
     /// Opens every partition that this shard owns and starts to take messages. Those that cannot
     /// be opened are reported in one line and tried again, as they are later on.
-    pub async fn start(parts: Parts<E>) -> Self {
-        let shard = Self::without_partitions(parts);
-        shard.read_partition_list().await;
-        shard.open_partitions().await;
-        shard.env().spawn(shard.clone().run_mailbox());
-        shard.env().spawn(shard.clone().run_unstall());
+    ///
+    /// A cluster member gives `replication`. Its image must show this incarnation's registration,
+    /// so that it is not older than anything on disk.
+    pub async fn start_with(
+        setup: ShardSetup<E>,
+        mesh: Mesh<ShardMessage>,
+        replication: Option<Replication>,
+    ) -> Self {
+        let shard = Self::without_mailbox(setup, Outlet::Mesh(mesh.clone()), replication).await;
+        shard.env().spawn(shard.clone().run_mailbox(mesh));
         shard
     }
 
-    /// As [`Shard::start`] on a cluster member. The image must show this incarnation's
-    /// registration, so that it is not older than anything on disk.
-    pub async fn start_replicated(parts: Parts<E>, replication: Replication) -> Self {
-        let shard = Self::open_replicated(parts, replication).await;
-        shard.env().spawn(shard.clone().run_mailbox());
+    /// As [`Shard::start_with`], but the caller delivers the messages.
+    pub(crate) async fn without_mailbox(
+        setup: ShardSetup<E>,
+        outlet: Outlet,
+        replication: Option<Replication>,
+    ) -> Self {
+        let shard = Self::without_partitions(setup, outlet);
+        match replication {
+            Some(replication) => Box::pin(shard.open_replicated(replication)).await,
+            None => {
+                shard.read_partition_list().await;
+                shard.open_partitions().await;
+                shard.env().spawn(shard.clone().run_unstall());
+            }
+        }
         shard
     }
 
-    /// The same without a mailbox, for a simulation with one shard per node.
-    #[deprecated(note = "use `start_replicated` with `io::fake::simulated_mesh`")]
-    #[cfg(feature = "fake-io")]
-    pub async fn start_simulated(parts: Parts<E>, replication: Replication) -> Self {
-        Self::open_replicated(parts, replication).await
-    }
-
-    async fn open_replicated(parts: Parts<E>, replication: Replication) -> Self {
-        assert!(parts.image.is_replicated(), "a member has the metadata of a cluster");
-        let shard = Self::without_partitions(parts);
-        let directories = shard.log_directories();
+    async fn open_replicated(&self, replication: Replication) {
+        assert!(self.image().is_replicated(), "a member has the metadata of a cluster");
+        let directories = self.log_directories();
         directories.iter().for_each(|it| it.volume.keep_headroom());
         let disks = directories.iter().map(|it| (it.path.clone(), it.disk.metering().meter()));
-        let vitals = Vitals::new(shard.id(), disks.collect());
-        shard.inner.replicator.get_or_init(|| Replicator::new(replication, vitals, shard.image()));
+        let vitals = Vitals::new(self.id(), disks.collect());
+        self.inner.replicator.get_or_init(|| Replicator::new(replication, vitals, self.image()));
         #[cfg(feature = "fake-io")]
-        shard.end_with_its_tasks();
-        shard.read_partition_list().await;
-        shard.expect_replicas(|id| shard.has_known_disks() && shard.is_unlisted(id)).await;
-        shard.open_partitions().await;
-        shard.env().spawn(shard.clone().run_unstall());
-        shard.env().spawn(shard.clone().run_replication());
-        shard
+        self.end_with_its_tasks();
+        self.read_partition_list().await;
+        self.expect_replicas(|id| self.has_known_disks() && self.is_unlisted(id)).await;
+        self.open_partitions().await;
+        self.env().spawn(self.clone().run_unstall());
+        self.env().spawn(self.clone().run_replication());
     }
 
-    /// As [`Shard::start`] in a world without other shards, which has no messages to take.
+    /// As [`Shard::start_with`] in a world without other shards, which has no messages to take.
     #[cfg(test)]
-    pub(crate) async fn start_alone(parts: Parts<E>) -> Self {
-        let shard = Self::without_partitions(parts);
+    pub(crate) async fn start_alone(setup: ShardSetup<E>) -> Self {
+        let shard = Self::without_partitions(setup, Outlet::Mesh(crate::io::fake::lone_mesh()));
         shard.end_with_its_tasks();
         shard.open_partitions().await;
         shard
@@ -110,21 +115,21 @@ impl<E: Env> Shard<E> {
     }
 
     /// A shard that serves nothing yet and does nothing by itself.
-    pub(in crate::shard) fn without_partitions(parts: Parts<E>) -> Self {
-        let Parts { id, count, env, pool, mesh, directories, absent, image, .. } = parts;
+    pub(in crate::shard) fn without_partitions(setup: ShardSetup<E>, outlet: Outlet) -> Self {
+        let ShardSetup { id, count, env, pool, directories, absent, image, .. } = setup;
         assert!(id.0 < count, "a shard is one of those there are");
-        let groups = groups::Coordinators::new(parts.groups, pool.budget_bytes());
-        let postbox = Postbox::new(id, count, env.clone(), mesh);
+        let groups = groups::Coordinators::new(setup.groups, pool.budget_bytes());
+        let postbox = Postbox::new(id, count, env.clone(), outlet);
         let context = Rc::new(Context::new(id, env, pool, postbox, directories, absent, image));
         let partitions = Table::new(context.clone());
-        let unopened = Rc::new(Unopened::new(parts.offline));
+        let unopened = Rc::new(Unopened::new(setup.offline));
         let deliveries = Deliveries::new(context.clone(), partitions.clone(), unopened.clone());
         let inner = Inner {
             count,
             partitions,
             context,
             unopened,
-            accounts: Accounts::new(parts.quotas),
+            accounts: Accounts::new(setup.quotas),
             groups,
             transactions: transactions::Coordinators::default(),
             deliveries,

@@ -15,7 +15,7 @@ const TOPICS: [(&str, TopicId); 2] = [("orders", ORDERS), ("notes", NOTES)];
 const DATA: &str = "/data";
 
 /// Runs `main` with the queues of a process of one shard, whose world it makes itself.
-fn with_mesh(main: impl Fn(Mesh<Message>) + Send + Sync + 'static) {
+fn with_mesh(main: impl Fn(Mesh<ShardMessage>) + Send + Sync + 'static) {
     let main = Arc::new(main);
     let shards = run_shards(&RuntimeOptions::for_tests(1), move |context| {
         let main = main.clone();
@@ -27,25 +27,25 @@ fn with_mesh(main: impl Fn(Mesh<Message>) + Send + Sync + 'static) {
 /// A shard with `topics` on the disk of `sim`.
 fn start_on(
     sim: &Sim,
-    mesh: Mesh<Message>,
+    mesh: Mesh<ShardMessage>,
     health: &DiskHealth,
     topics: &[(&str, TopicId)],
 ) -> Shard<FakeEnv> {
     let (env, pool) = (sim.env(), Pool::new(8 << 20));
     let directory = LogDirectory::new(&env, &pool, DATA.into(), sim.disk(), health.clone());
-    sim.block_on(Shard::start(Parts {
+    let setup = ShardSetup {
         id: ShardId(0),
         count: 1,
         env,
         pool,
-        mesh,
         directories: vec![directory],
         absent: Vec::new(),
         offline: OfflinePartitions::default(),
         image: image(topics),
         groups: group::Settings::default(),
         quotas: crate::quota::Settings::default(),
-    }))
+    };
+    sim.block_on(Shard::start_with(setup, mesh, None))
 }
 
 fn fresh() -> Sim {

@@ -10,7 +10,7 @@ use crate::{
     config::{BrokerConfig, Sources},
     io::{
         Disk,
-        fake::{FakeDisk, FakeEnv, FaultPoint, Sim, lone_mesh},
+        fake::{FakeDisk, FakeEnv, FaultPoint, Sim},
     },
     meta::{Command, NewTopic, Record, State, TopicRef, partition_metadata},
     types::NodeId,
@@ -112,12 +112,11 @@ impl Node {
             LogDirectory::new(&env, &pool, root(at), disk.clone(), health.clone())
         });
         let directories = directories.collect();
-        self.sim.block_on(Shard::start_alone(Parts {
+        self.sim.block_on(Shard::start_alone(ShardSetup {
             id: ShardId(0),
             count: 1,
             env,
             pool,
-            mesh: lone_mesh(),
             directories,
             absent: self.absent.clone(),
             offline: OfflinePartitions::default(),

@@ -97,19 +97,19 @@ fn shard_in(sim: &Sim) -> Shard<FakeEnv> {
     let (env, pool) = (sim.env(), Pool::new(8 << 20));
     let health = DiskHealth::new();
     let directory = LogDirectory::new(&env, &pool, "/data".into(), sim.disk(), health);
-    let shard = Shard::without_partitions(Parts {
+    let setup = ShardSetup {
         id: ShardId(0),
         count: 1,
         env,
         pool,
-        mesh: lone_mesh(),
         directories: vec![directory],
         absent: Vec::new(),
         offline: OfflinePartitions::default(),
         image: Arc::new(Image::empty()),
         groups: group::Settings::default(),
         quotas: crate::quota::Settings::default(),
-    });
+    };
+    let shard = Shard::without_partitions(setup, Outlet::Mesh(lone_mesh()));
     shard.end_with_its_tasks();
     shard
 }

@@ -1,24 +1,6 @@
 //! The results of administrative queries.
 
-use crate::{log::ActiveProducer, shard::failure::Failure, types::TopicPartition};
-
-/// The query of the deprecated `Message::Question`.
-#[derive(Clone, Copy, Debug)]
-pub enum Query {
-    /// The logs that it has open, and the copies that are to take their place.
-    Logs,
-    /// The producers that the log of a partition of its knows.
-    Producers(TopicPartition),
-}
-
-/// The response to a [`Query`].
-#[derive(Clone, Debug)]
-pub enum QueryResponse {
-    /// To `Logs`.
-    Logs(Vec<OpenLog>),
-    /// To `Producers`, by ascending id.
-    Producers(Result<Vec<ActiveProducer>, Failure>),
-}
+use crate::types::TopicPartition;
 
 /// A partition's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -73,6 +73,9 @@ pub use transactions::{
 };
 pub use users::UserCredential;
 
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::Refusals;
+
 /// An admin client.
 #[derive(Debug)]
 pub struct Admin {
@@ -218,7 +221,3 @@ fn missing(what: &str) -> ClientError {
         format!("the broker's response is missing {what}"),
     )
 }
-
-/// The former name of [`PartitionErrors`].
-#[deprecated(note = "renamed to `PartitionErrors`")]
-pub type Refusals = PartitionErrors;

@@ -7,7 +7,7 @@ use millrace_engine::types::lean::LeanCollect;
 use super::{Admin, Operation, checked, missing};
 use crate::{
     client::{error::Result, links::metadata_request},
-    wire::{ApiKey, ErrorCode, typed::describe_groups::DescribeGroupsRequest},
+    wire::{ApiId, ErrorCode, typed::describe_groups::DescribeGroupsRequest},
 };
 
 /// The versions of Metadata that report the operations on the cluster and on topics.
@@ -87,11 +87,11 @@ impl Admin {
     ///
     /// # Errors
     /// If no broker responds.
-    pub fn supports(&mut self, key: ApiKey) -> Result<bool> {
+    pub fn supports_api(&mut self, key: ApiId) -> Result<bool> {
         self.call(|links, deadline| {
             links.refresh(Some(&[]), false, deadline)?;
             let node_id = links.cluster().brokers.keys().next().copied().unwrap_or(-1);
-            links.with_link(node_id, |link| Ok(link.versions().pick(key, i16::MAX).is_ok()))
+            links.with_link(node_id, |link| Ok(link.versions().pick_for(key, i16::MAX).is_ok()))
         })
     }
 }

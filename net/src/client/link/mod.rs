@@ -31,7 +31,7 @@ use super::{
     security::ClientSecurity,
 };
 use crate::wire::{
-    ApiHeader, ApiKey, DecodeError, Encoder, ErrorCode, Request, api_versions::ApiVersionsRequest,
+    ApiHeader, ApiId, DecodeError, Encoder, ErrorCode, Request, api_versions::ApiVersionsRequest,
     frame::response_length,
 };
 
@@ -304,8 +304,8 @@ impl Writer {
     ///
     /// # Errors
     /// `Protocol` without a common version.
-    pub fn next(&mut self, key: ApiKey, cap: i16) -> Result<(i32, i16)> {
-        let version = self.versions.pick(key, cap)?;
+    pub(crate) fn next_for(&mut self, key: ApiId, cap: i16) -> Result<(i32, i16)> {
+        let version = self.versions.pick_for(key, cap)?;
         Ok((self.next_id(), version))
     }
 

@@ -16,6 +16,9 @@ use millrace_engine::{
 
 use crate::client::error::{ClientError, Kind, Result};
 
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::Passage;
+
 /// When a record passed each stage of the producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timings {
@@ -318,10 +321,6 @@ fn own_bytes() -> ClientError {
         "the producer cannot decode its own batch; please report this bug",
     )
 }
-
-/// The former name of [`Timings`].
-#[deprecated(note = "renamed to `Timings`")]
-pub type Passage = Timings;
 
 #[cfg(test)]
 mod tests {

@@ -36,7 +36,7 @@ use crate::{
         links::Links,
         security::ClientSecurity,
     },
-    wire::{ApiKey, frame::response_length},
+    wire::{ApiId, frame::response_length},
 };
 
 /// How long one look at the wall clock serves: it costs as much as the copy of a record.
@@ -328,7 +328,7 @@ impl<T> DirectProducer<T> {
         let connection = self.connections.get_mut(&node).expect("it was opened for this");
         let places = places(&self.state.queues, batches);
         let contents = Contents::of(&places, batches, &self.config, &mut self.scratch)?;
-        let (id, version) = connection.writer.next(ApiKey::Produce, PRODUCE_VERSION_CAP)?;
+        let (id, version) = connection.writer.next_for(ApiId::Produce, PRODUCE_VERSION_CAP)?;
         let frame = connection.writer.encode(id, version, &contents.request(&self.config))?;
         self.poller.send(node, &frame);
         let now = Instant::now();

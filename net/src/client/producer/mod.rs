@@ -38,6 +38,9 @@ use super::{
     security::ClientSecurity,
 };
 
+#[expect(deprecated, reason = "its released path")]
+pub use crate::released::renamed::Passage;
+
 /// A record to be sent.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ProducerRecord<'a> {
@@ -309,7 +312,3 @@ fn wall_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
-
-/// The former name of [`Timings`].
-#[deprecated(note = "renamed to `Timings`")]
-pub type Passage = Timings;

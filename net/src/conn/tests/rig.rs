@@ -10,7 +10,6 @@ use std::{
 
 use millrace_engine::{
     config::BrokerConfig,
-    group,
     io::{
         buf::{Pool, TailBuf},
         file::RealDisk,
@@ -21,8 +20,8 @@ use millrace_engine::{
     limits::{BUFFER_CLASS_BYTES, FRAME_CAP_BYTES},
     meta::{Command, Image, MetaHandle, NewTopic, writer},
     shard::{
-        LogDirectory, OfflinePartitions, Parts, Shard,
-        message::{Arrival, Message},
+        LogDirectory, Shard, ShardSetup,
+        message::{Arrival, ShardMessage},
     },
     types::{NodeId, ShardId},
 };
@@ -88,23 +87,13 @@ fn with_topics(config: Arc<BrokerConfig>) -> Start {
     Start { config, meta, image }
 }
 
-async fn broker(context: ShardContext<Message>, start: Start) -> Broker {
+async fn broker(context: ShardContext<ShardMessage>, start: Start) -> Broker {
     let path = start.config.log_dirs[0].clone();
     let disk = RealDisk::open(&path).await.expect("opens");
     let directory = LogDirectory::new(&context.env, &context.pool, path, disk, DiskHealth::new());
-    let shard = Shard::start(Parts {
-        id: context.id,
-        count: 1,
-        env: context.env,
-        pool: context.pool,
-        mesh: context.mesh,
-        directories: vec![directory],
-        absent: Vec::new(),
-        offline: OfflinePartitions::default(),
-        image: start.image,
-        groups: group::Settings::default(),
-        quotas: millrace_engine::quota::Settings::default(),
-    });
+    let setup =
+        ShardSetup::new(context.id, 1, context.env, context.pool, vec![directory], start.image);
+    let shard = Shard::start_with(setup, context.mesh, None);
     let settings = Settings {
         frame_cap_bytes: FRAME_CAP_BYTES,
         idle_timeout: Duration::from_secs(600),

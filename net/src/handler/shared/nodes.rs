@@ -97,13 +97,6 @@ impl Nodes {
         shard.0 % self.count
     }
 
-    /// The old name of [`Self::index_of`].
-    #[deprecated(note = "renamed to `index_of`")]
-    #[must_use]
-    pub fn place(&self, shard: ShardId) -> u16 {
-        self.index_of(shard)
-    }
-
     /// The shards that the node at `index` serves, out of `shards` in total.
     pub fn shards_at(&self, index: u16, shards: u16) -> impl Iterator<Item = ShardId> {
         (0..shards).map(ShardId).filter(move |shard| self.index_of(*shard) == index)

@@ -20,12 +20,6 @@ impl ProduceTimeout {
         }
     }
 
-    /// The old name of [`Self::expire_if_due`].
-    #[deprecated(note = "renamed to `expire_if_due`")]
-    pub fn look(&self, now_ns: u64) {
-        self.expire_if_due(now_ns);
-    }
-
     /// Waits for `answer`. `None` if a sweep finds that `until_ns` has passed.
     pub(in crate::handler) async fn wait(
         &self,

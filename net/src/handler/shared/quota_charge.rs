@@ -19,7 +19,7 @@ use millrace_engine::{
 use super::{Broker, Peer, mutation_quota::Mutations};
 use crate::{
     recorder::Throttled,
-    wire::{ApiHeader, ApiId, RequestHeader},
+    wire::{ApiHeader, ApiId},
 };
 
 /// The longest throttle time for `request_percentage`: one quota window, as in Kafka.
@@ -103,11 +103,6 @@ pub struct QuotaCharge {
 
 impl QuotaCharge {
     /// Looks up the quotas of the request with this header.
-    #[must_use]
-    pub fn of(broker: &Broker, peer: &Peer, header: &RequestHeader<'_>) -> Self {
-        Self::of_header(broker, peer, &header.with_api_id())
-    }
-
     pub(crate) fn of_header(broker: &Broker, peer: &Peer, header: &ApiHeader<'_>) -> Self {
         let client_id = header.client_id.as_deref().unwrap_or_default();
         let account = |key| broker.shard.account(key, peer.user(), client_id);

@@ -57,19 +57,6 @@ impl Semaphore {
         // Acquire before leaving the queue, so that the next waiter sees what is left.
         self.inner.take(amount)
     }
-
-    /// The old name of [`Self::try_acquire`].
-    #[deprecated(note = "renamed to `try_acquire`")]
-    #[must_use]
-    pub fn reserve_now(&self, amount: usize) -> Option<Permit> {
-        self.try_acquire(amount)
-    }
-
-    /// The old name of [`Self::acquire`].
-    #[deprecated(note = "renamed to `acquire`")]
-    pub async fn reserve(&self, amount: usize) -> Permit {
-        self.acquire(amount).await
-    }
 }
 
 impl Inner {

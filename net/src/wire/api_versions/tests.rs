@@ -1,6 +1,7 @@
 use millrace_engine::io::buf::{Chain, Pool, Slice};
 
 use super::*;
+use crate::wire::ApiKey;
 use crate::wire::{Encoder, RequestHeader};
 
 fn request_frame(version: i16, name: &str) -> Chain {

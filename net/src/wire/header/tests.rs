@@ -1,6 +1,7 @@
 use millrace_engine::io::buf::{Chain, Slice};
 
 use super::*;
+use crate::wire::response_correlation_id;
 
 fn frame(key: i16, version: i16, rest: &[u8]) -> Chain {
     let mut bytes = key.to_be_bytes().to_vec();

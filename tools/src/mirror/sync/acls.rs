@@ -13,7 +13,7 @@ use millrace_engine::{
 };
 use millrace_net::{
     client::{admin::Admin, error::Result},
-    wire::{ApiKey, ErrorCode},
+    wire::{ApiId, ErrorCode},
 };
 
 use super::{Policy, notes::Notes};
@@ -123,7 +123,7 @@ fn applies_to(acl: &Acl, topic: &str) -> bool {
 
 /// All ACLs, or `None` without an authorizer.
 fn list(admin: &mut Admin) -> Result<Option<BTreeSet<Acl>>> {
-    if !admin.supports(ApiKey::DescribeAcls)? {
+    if !admin.supports_api(ApiId::DescribeAcls)? {
         return Ok(None);
     }
     match admin.describe_acls(&Filter::default()) {

@@ -272,13 +272,6 @@ impl<E: Env> Volume<E> {
         self.inner.out_of_space_logs.get() > 0
     }
 
-    /// The former name of [`Volume::is_out_of_space`].
-    #[deprecated(note = "renamed to `is_out_of_space`")]
-    #[must_use]
-    pub fn is_short(&self) -> bool {
-        self.is_out_of_space()
-    }
-
     /// Flushes of the whole device completed so far.
     #[must_use]
     pub fn flushes(&self) -> u64 {

@@ -12,7 +12,7 @@ use crate::{
         state::{Shared, State, tasks::journaled::JournalKind, volume::journal::JournalFile},
         write::{flush, writer},
     },
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
 };
 
 /// A log, and the position up to which the generation has its bytes.
@@ -32,7 +32,7 @@ pub(super) async fn run<E: Env>(
     for step in members.chunks(members.len().div_ceil(JOURNAL_CHECKPOINT_STEPS).max(1)) {
         reach(step, |state| state.writer.position(), writer::kick).await;
     }
-    if kind == JournalKind::Synced && !is_planted(Bug::EmptyJournalBeforeFlush) {
+    if kind == JournalKind::Synced && !is_planted(AnyBug::EmptyJournalBeforeFlush) {
         reach(&members, |state| state.tasks.flusher.durable_position(), flush::request_written)
             .await;
     }

@@ -33,7 +33,7 @@ use crate::{
         },
         write::{flush, preallocate},
     },
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
     types::Offset,
 };
 
@@ -199,7 +199,7 @@ impl<E: Env> Committer<E> {
         let at = self.position as u64;
         self.position += record[0].len();
         assert!(self.position <= self.file_bytes, "a journal file does not grow");
-        let is_synced = self.kind == JournalKind::Synced && !is_planted(Bug::AcknowledgeAtWrite);
+        let is_synced = self.kind == JournalKind::Synced && !is_planted(AnyBug::AcknowledgeAtWrite);
         file.write_journal(&record, at, is_synced).await
     }
 

@@ -21,7 +21,7 @@ use crate::{
     io::{DiskFile, Env},
     limits::SEGMENT_WRITE_BYTES,
     log::state::{Shared, tasks::journaled::JournalKind, volume::Volume},
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
 };
 
 /// Sends a log's new appends to the journal if there is one, and else to its segment.
@@ -72,7 +72,7 @@ pub(crate) async fn drop_entries<E: Env>(shared: &Shared<E>) -> io::Result<()> {
         let journal = shared.volume.journal(kind);
         let newest = shared.state.borrow().tasks.journaled.newest(kind);
         let Some(generation) = newest.map(|entry| entry.generation) else { continue };
-        if journal.is_durably_emptied(generation) || is_planted(Bug::KeepJournalEntries) {
+        if journal.is_durably_emptied(generation) || is_planted(AnyBug::KeepJournalEntries) {
             continue;
         }
         journal.request_checkpoint(generation);

@@ -11,7 +11,7 @@ use crate::{
     io::fake::{Mount, Random, Sim, StepFault},
     meta::store::Store,
     planted::{
-        Bug,
+        AnyBug,
         seeds::{assert_caught, run_seeds, seeds},
     },
 };
@@ -174,19 +174,19 @@ fn nothing_is_lost_to_a_fault_at_any_step() {
 
 #[test]
 fn an_answer_before_the_flush_is_caught() {
-    assert_caught(Bug::AnswerUnflushedMetadata, 1, run);
+    assert_caught(AnyBug::AnswerUnflushedMetadata, 1, run);
 }
 
 /// A process was killed between a frame and its flush. The next one flushed frame and seal
 /// together, a power cut left the seal alone, and no start got past that "damage".
 #[test]
 fn a_seal_that_may_overtake_its_frame_is_caught() {
-    assert_caught(Bug::SealWhatWasFound, 1, run);
+    assert_caught(AnyBug::SealWhatWasFound, 1, run);
 }
 
 /// A process was killed between the renaming of a new log and the sync of its directory. The next
 /// one acknowledged changes in that log, and a power cut took its name.
 #[test]
 fn names_that_are_taken_for_durable_are_caught() {
-    assert_caught(Bug::BelieveFoundNames, 1, run);
+    assert_caught(AnyBug::BelieveFoundNames, 1, run);
 }
