@@ -1,8 +1,8 @@
 //! Proof: what the suites of this crate share.
 //!
-//! Owns real processes (ours and Apache Kafka's), a raw protocol connection that trusts nothing of
-//! ours, and the house rules. Knows no inside of a broker: a suite sees one only through a socket,
-//! a signal or a file, so that what it shows holds for any build.
+//! Owns real processes (ours and Apache Kafka's), and a raw protocol connection that trusts nothing
+//! of ours. Knows no inside of a broker: a suite sees one only through a socket, a signal or a
+//! file, so that what it shows holds for any build.
 
 pub mod broker;
 pub mod bystander;
@@ -40,7 +40,6 @@ pub use millrace_bench::spread;
 pub mod stores;
 pub mod streams;
 pub mod suspend;
-pub mod tidy;
 pub mod timeouts;
 pub mod transactions;
 pub mod transcript;

@@ -84,7 +84,6 @@ mod stopped_broker;
 mod streams_groups;
 mod systemd;
 mod text_files;
-mod tidy;
 mod tiered;
 mod tools;
 mod transaction_tools;

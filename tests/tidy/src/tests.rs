@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use millrace_tests::tidy::{self, Finding, Source};
+use crate::{self as tidy, Finding, Source};
 
 fn repository() -> tidy::Tree {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     tidy::read_tree(&root).expect("git lists the repository")
 }
 
@@ -79,7 +79,7 @@ fn every_dependency_has_an_allowed_licence() {
         assert!(list.lines().any(|line| line.starts_with(package)), "{list}");
     }
     let refused = tidy::refused_licences(&list);
-    assert!(refused.is_empty(), "see tests/src/tidy/licences.rs: {refused:#?}");
+    assert!(refused.is_empty(), "see tests/tidy/src/licences.rs: {refused:#?}");
 }
 
 #[test]

@@ -16,6 +16,8 @@ mod references;
 mod shard_parts;
 mod sizes;
 mod source;
+#[cfg(test)]
+mod tests;
 mod tree;
 mod unsafety;
 mod words;
