@@ -1,6 +1,6 @@
 """The part of kafka-python's tests that its source package lacks: how they hold a broker.
 
-Installed as test/service.py by tests/src/bin/suites/kafka_python.rs.
+Installed as test/service.py by tests/programs/src/bin/suites/kafka_python.rs.
 """
 
 

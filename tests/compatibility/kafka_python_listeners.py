@@ -1,6 +1,6 @@
 """A pytest plugin that gives kafka-python's SASL and TLS tests the runner's listeners.
 
-Without it they start an Apache Kafka of their own. Loaded by tests/src/bin/suites/kafka_python.rs.
+Without it they start an Apache Kafka of their own. Loaded by tests/programs/src/bin/suites/kafka_python.rs.
 """
 
 import os

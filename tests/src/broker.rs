@@ -421,7 +421,7 @@ pub fn binary() -> &'static Path {
         if let Some(path) = std::env::var_os("MILLRACE_BIN") {
             return PathBuf::from(path);
         }
-        build().expect("cargo builds the binary");
+        build("millrace").expect("cargo builds the binary");
         profile_dir().join("millrace")
     })
 }
@@ -434,16 +434,23 @@ pub fn own_binary() -> &'static Path {
     BINARY.get_or_init(|| {
         let path = profile_dir().join("millrace");
         if binary() != path {
-            build().expect("cargo builds the binary");
+            build("millrace").expect("cargo builds the binary");
         }
         path
     })
 }
 
+/// A program of `tests/programs`, which is built now if it is stale. Only a suite may call this.
+#[must_use]
+pub fn test_program(name: &str) -> PathBuf {
+    build(name).expect("cargo builds the program");
+    profile_dir().join(name)
+}
+
 /// Cargo makes the binary of another package only when told to.
-fn build() -> io::Result<()> {
+fn build(binary: &str) -> io::Result<()> {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.args(["build", "--quiet", "--bin", "millrace"]);
+    command.args(["build", "--quiet", "--bin", binary]);
     // Naming a test target selects the features of `cargo test --workspace`, whose libraries are
     // built already. Any other selection would compile the broker a second time.
     let is_test = std::env::current_exe()?.parent().is_some_and(|folder| folder.ends_with("deps"));

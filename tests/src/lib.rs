@@ -46,3 +46,9 @@ pub mod transcript;
 pub mod view;
 pub mod wanted;
 pub mod wire;
+
+/// The folder `tests` of the repository.
+#[must_use]
+pub fn folder() -> &'static std::path::Path {
+    std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
+}

@@ -40,7 +40,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 /**
  * Apache Kafka's own client: JOB produce|consume|share DUMP.
  *
- * <p>The formats are those of tests/src/bin/clients/{job,corpus,dump}.rs.
+ * <p>The formats are those of tests/programs/src/bin/clients/{job,corpus,dump}.rs.
  */
 public final class Client {
     private static final long TIMEOUT_MS = 60_000;

@@ -1,6 +1,6 @@
 // kafkajs as a client: JOB produce|share DUMP. It reads in groups only.
 //
-// The formats are those of tests/src/bin/clients/{job,corpus,dump}.rs.
+// The formats are those of tests/programs/src/bin/clients/{job,corpus,dump}.rs.
 'use strict'
 
 const fs = require('fs')

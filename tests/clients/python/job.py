@@ -1,6 +1,6 @@
 """The task sheet, the corpus file and the dump, shared by the Python clients.
 
-The formats are those of tests/src/bin/clients/{job,corpus,dump}.rs: big-endian integers and
+The formats are those of tests/programs/src/bin/clients/{job,corpus,dump}.rs: big-endian integers and
 length-prefixed fields, where length -1 says null.
 """
 

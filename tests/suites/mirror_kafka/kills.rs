@@ -236,7 +236,7 @@ impl Run {
 #[ignore = "long: minutes of kills; needs Java, Maven, Go, Python and Node.js"]
 fn the_copy_of_kafka_4_4_is_equal_and_all_clients_read_it() {
     let mut run = Run::check(started(kafka(3)));
-    let mut clients = Command::new(env!("CARGO_BIN_EXE_clients"));
+    let mut clients = Command::new(millrace_tests::broker::test_program("clients"));
     clients.arg(format!("--bootstrap-server={}", run.target.brokers()[0]));
     clients.arg(format!("--copy-of={}", run.source.brokers()[0]));
     clients.args(EXACT.map(|topic| format!("--topic={topic}"))).arg("--limit-s=3600");

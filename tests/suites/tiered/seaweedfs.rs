@@ -169,7 +169,7 @@ fn all_clients_read_the_bucket_after_leader_kills_and_outages_and_after_a_restor
     wait_until_at_least(at, EARLIEST_LOCAL, end - end / 10);
     assert!(numbers(&bootstrap, Isolation::Committed) == committed);
     assert!(numbers(&bootstrap, Isolation::Uncommitted).into_iter().eq(0..=last));
-    let mut clients = Command::new(env!("CARGO_BIN_EXE_clients"));
+    let mut clients = Command::new(millrace_tests::broker::test_program("clients"));
     clients.args([
         format!("--bootstrap-server={at}"),
         format!("--copy-of={at}"),

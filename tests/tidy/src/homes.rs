@@ -137,10 +137,10 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/suites/",
             "tests/src/cluster_records.rs",
             "tests/src/mirror.rs",
-            "tests/src/bin/clients/",
-            "tests/src/bin/churn/",
-            "tests/src/bin/chaos/",
-            "tests/src/bin/silent_death/",
+            "tests/programs/src/bin/clients/",
+            "tests/programs/src/bin/churn/",
+            "tests/programs/src/bin/chaos/",
+            "tests/programs/src/bin/silent_death/",
         ],
     ),
     ("seccompiler", &["tests/src/kernel.rs"]),
@@ -166,11 +166,11 @@ const CLAP: &[&str] = &[
     "bench/src/load/mod.rs",
     "bench/src/result/plan.rs",
     "bench/src/scenario/",
-    "tests/src/bin/",
+    "tests/programs/src/bin/",
 ];
 
 /// Reads both brokers' answers without a line of our codec, so that no mistake of it hides there.
-const DIFFERENTIAL: &str = "tests/src/bin/differential/";
+const DIFFERENTIAL: &str = "tests/programs/src/bin/differential/";
 
 /// Where lists are short nearly always, on the way of every request or in every log.
 const SMALLVEC: &[&str] = &[

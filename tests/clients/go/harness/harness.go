@@ -1,7 +1,7 @@
 // Package harness holds what the Go clients share: the command line, the task sheet, the corpus and
 // the dump. It knows no Kafka library.
 //
-// The formats are those of tests/src/bin/clients/{job,corpus,dump}.rs.
+// The formats are those of tests/programs/src/bin/clients/{job,corpus,dump}.rs.
 package harness
 
 import (

@@ -2,7 +2,7 @@
 //! The broker must start again each time and serve every acknowledged record once, unchanged and at
 //! its offset.
 //!
-//! Run it with `cargo run --release -p millrace-tests --bin faults`; see `tests/README.md`.
+//! Run it with `cargo run --release -p millrace-checks --bin faults`; see `tests/README.md`.
 
 mod check;
 mod clients;

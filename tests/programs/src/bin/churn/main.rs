@@ -2,7 +2,7 @@
 //! the broker dies too, and their journals have to prove that every record was read, that no
 //! partition had two owners and that no committed offset went back.
 //!
-//! `cargo run --release -p millrace-tests --bin churn`; see `tests/README.md`.
+//! `cargo run --release -p millrace-checks --bin churn`; see `tests/README.md`.
 
 mod check;
 mod consumer;

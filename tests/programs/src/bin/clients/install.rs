@@ -24,7 +24,7 @@ impl Places {
     /// # Errors
     /// The directory cannot be made.
     pub fn find() -> Outcome<Self> {
-        let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
+        let sources = millrace_tests::folder().join("clients");
         Ok(Self { sources, cache: install::cache("clients")? })
     }
 

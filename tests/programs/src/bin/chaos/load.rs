@@ -132,7 +132,7 @@ fn java(bootstrap: &str, jars: &Path, pace: Duration) -> Command {
     let mut java = Command::new("java");
     java.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]);
     java.arg("-cp").arg(jars.join("*"));
-    java.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/java/Chaos.java"));
+    java.arg(millrace_tests::folder().join("clients/java/Chaos.java"));
     java.args([bootstrap, TOPIC, &PARTITIONS.to_string(), &pace.as_millis().to_string()]);
     kernel::end_with_parent(java.stdin(Stdio::piped()).stdout(Stdio::piped()));
     java

@@ -14,7 +14,7 @@ const CONFIGURATION: [&str; 4] = ["conf", "json", "properties", "xml"];
 /// The folder `name` of `tests/ecosystem`.
 #[must_use]
 pub fn sources(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("ecosystem").join(name)
+    millrace_tests::folder().join("ecosystem").join(name)
 }
 
 /// Copies the configuration files in `sources` to `folder`. `fill` replaces their placeholders.

@@ -1,6 +1,6 @@
 //! What is made of two answers to one call, and of all calls together.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{collections::BTreeSet, fs};
 
 use millrace_tests::install::Outcome;
 
@@ -65,7 +65,7 @@ impl Judgement {
 /// The file cannot be written.
 pub fn write(judgements: &[Judgement]) -> Outcome<()> {
     let lines: String = judgements.iter().map(Judgement::line).collect();
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("compatibility/differential.tsv");
+    let file = millrace_tests::folder().join("compatibility/differential.tsv");
     Ok(fs::write(file, format!("{HEADING}{lines}"))?)
 }
 

@@ -10,7 +10,7 @@ use millrace_tests::install::Outcome;
 
 use crate::{life::Plan, tally::Tally};
 
-const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 /// The tests of partitions' logs, of the metadata log, and of imports.
 const MODELS: [&str; 3] =
     ["log::tests::model::", "meta::writer::tests::crash_points::", "import::tests::"];

@@ -3,7 +3,7 @@
 //! The list only shrinks: a line that no answer differs by any more is as wrong as a difference
 //! without a line.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use millrace_tests::{install::Outcome, pattern::matches};
 
@@ -34,7 +34,7 @@ impl Accepted {
     /// # Errors
     /// It cannot be read, or a line lacks a pattern or its reason.
     pub fn read() -> Outcome<Self> {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("compatibility/differences.tsv");
+        let file = millrace_tests::folder().join("compatibility/differences.tsv");
         let text = fs::read_to_string(&file)?;
         Self::parse(&text).map_err(|error| format!("{}: {error}", file.display()).into())
     }

@@ -2,7 +2,7 @@
 //! modes, reads them back by assign and seek, and what it reports is compared with what was sent.
 //! Then three of each share topics in a group, and one of them is killed.
 //!
-//! `cargo run -p millrace-tests --bin clients` starts `millrace serve` on a free port;
+//! `cargo run -p millrace-checks --bin clients` starts `millrace serve` on a free port;
 //! `--bootstrap-server` takes a running broker of any make. See `tests/clients/README.md`.
 
 mod broker;

@@ -5,7 +5,7 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     io,
-    path::{Path, PathBuf},
+    path::PathBuf,
 };
 
 use millrace_tests::install::Outcome;
@@ -55,7 +55,7 @@ pub struct Score {
 
 /// Where the files are.
 pub fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("compatibility")
+    millrace_tests::folder().join("compatibility")
 }
 
 impl Score {

@@ -7,7 +7,7 @@ use millrace_tests::{broker, install::Outcome, manifest::Manifest};
 
 use crate::{check::Harm, suite::Suite};
 
-const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/faults.tsv");
+const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../faults.tsv");
 
 /// Suite, date, host and seed stand before the counts.
 const LABELS: usize = 4;
