@@ -355,3 +355,80 @@ fn a_volume_from_before_an_unclean_election_does_not_hide_the_later_records() {
     cluster.node(2).start();
     assert_no_leader(&mut cluster, "single");
 }
+
+#[test]
+fn a_backup_is_not_taken_for_the_volume_that_a_partition_waits_for() {
+    let mut cluster = cluster_of(2, &[]);
+    cluster.create_topic("single", &[&[2]], &[]);
+    write(&mut cluster, "single", &["one"]);
+    stop(&mut cluster, &[2]);
+    let data = cluster.node(2).data_dir().to_owned();
+    let backup = data.with_file_name("backup");
+    copy(&data, &backup);
+    cluster.node(2).start();
+    write(&mut cluster, "single", &["two"]);
+    stop(&mut cluster, &[2]);
+    unmount(cluster.node(2));
+    for starts_empty_first in [false, true] {
+        if starts_empty_first {
+            fs::remove_dir_all(&data).expect("our own folder");
+            cluster.node(2).start();
+            stop(&mut cluster, &[2]);
+            fs::remove_dir_all(&data).expect("our own folder");
+        }
+        copy(&backup, &data);
+        for _ in 0..2 {
+            cluster.node(2).start();
+            assert_no_leader(&mut cluster, "single");
+            stop(&mut cluster, &[2]);
+        }
+    }
+    mount(cluster.node(2));
+    cluster.node(2).start();
+    cluster.wait_for_isr("single", &[2]);
+    assert_eq!(cluster.values("single"), ["one", "two"]);
+}
+
+#[test]
+fn the_log_start_of_an_unclean_leader_deletes_no_other_records() {
+    let mut cluster = cluster_of(3, &[]);
+    // The leader's log start is inside the follower's log, at its end, and after it.
+    let topics = [("inside", 1), ("equal", 2), ("after", 3)];
+    topics.iter().for_each(|(name, _)| cluster.create_topic(name, &[&[2, 3]], &[]));
+    stop(&mut cluster, &[2]);
+    let values = |name: &str| [format!("<{name} 0>"), format!("<{name} 1>")];
+    for (name, _) in topics {
+        write(&mut cluster, name, &values(name).each_ref().map(String::as_str));
+    }
+    stop(&mut cluster, &[3]);
+    cluster.node(2).start();
+    cluster.wait_for_brokers();
+    for (name, start) in topics {
+        assert!(cluster.elect(Election::Unclean, name).is_none());
+        write(&mut cluster, name, &["a", "b", "c", "d"]);
+        assert_eq!(cluster.admin().delete_records(name, 0, start).expect("a deletion"), start);
+    }
+    cluster.node(3).start();
+    for (name, _) in topics {
+        cluster.wait_for_isr(name, &[2, 3]);
+        let kept = set_aside(cluster.node(3));
+        assert_eq!(values(name).map(|it| kept.contains(&it)), [true; 2], "{name}");
+    }
+}
+
+#[test]
+fn a_replica_that_is_reassigned_away_while_it_is_down_keeps_what_a_restored_leader_lacks() {
+    let mut cluster = cluster_of(3, &[]);
+    cluster.create_topic("moved", &[&[2, 3]], &[]);
+    write(&mut cluster, "moved", &["first"]);
+    snapshot(cluster.node(2));
+    write(&mut cluster, "moved", &["<precious>", "last"]);
+    stop(&mut cluster, &[3, 2]);
+    mount(cluster.node(2));
+    cluster.node(2).start();
+    cluster.wait_for_isr("moved", &[2]);
+    assert!(cluster.reassign("moved", 0, Some(&[2])).is_none());
+    cluster.wait_for("moved", "it has moved", |it| it.replicas == [2]);
+    cluster.node(3).start();
+    assert!(set_aside(cluster.node(3)).contains("<precious>"));
+}

@@ -194,7 +194,10 @@ fn a_broker_deletes_only_what_it_has_seen_deleted() {
     cluster.wait_for("left", "it has left", |it| it.replicas == [1]);
     cluster.node(2).start();
     let data = cluster.node(2).data_dir().to_owned();
-    assert_eq!(["deleted-0", "left-0", "-stray"].map(|it| count(&data, it)), [0; 3]);
+    assert_eq!(["deleted-0", "left-0", "-stray"].map(|it| count(&data, it)), [0, 0, 1]);
+    let mut entries = std::fs::read_dir(&data).expect("listed").flatten().map(|it| it.path());
+    let stray = entries.find(|it| it.to_string_lossy().ends_with("-stray")).expect("counted");
+    std::fs::remove_dir_all(stray).expect("our own folder");
 
     // Both nodes get their metadata back from a backup, and keep their newer partitions.
     let on_stopped_nodes = |cluster: &mut Cluster, script: &str| {

@@ -67,9 +67,9 @@ impl Controller {
                     ControllerRequest::Join { member, address, is_controller } => {
                         self.voters.admit(member, address, is_controller);
                     }
-                    ControllerRequest::Logs { node, incarnation, reports } => {
+                    ControllerRequest::Logs { is_old_copy, node, incarnation, reports } => {
                         let from = (NodeId(node), incarnation);
-                        self.elections.note(&self.metadata.image(), from, &reports);
+                        self.elections.note(&self.metadata.image(), from, is_old_copy, &reports);
                     }
                     other => requests.push(other),
                 }

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, rc::Rc, time::Duration};
 
 use super::shared::Shared;
 use crate::{
-    limits::LOG_REPORT_WAIT,
+    limits::{LOG_REPORT_WAIT, UNCLEAN_LOG_REPORT_WAIT},
     meta::{
         Image, MetaRecord, NO_LEADER, PartitionState, Registration,
         election::{Election, KnownLogs, ReplicaLog},
@@ -22,6 +22,13 @@ struct Report {
     incarnation: u64,
     leader_epoch: LeaderEpoch,
     log: ReplicaLog,
+    is_old_copy: bool,
+}
+
+/// A broker that runs, even if it is still starting, and whose release reports logs.
+pub(super) struct Reporter {
+    node: NodeId,
+    is_sick: bool,
 }
 
 pub(super) struct Elections {
@@ -38,16 +45,22 @@ impl Elections {
     }
 
     /// Keeps the reports of one broker about its own replicas.
-    pub(super) fn note(&mut self, image: &Image, from: (NodeId, u64), reports: &[LogReport]) {
+    pub(super) fn note(
+        &mut self,
+        image: &Image,
+        from: (NodeId, u64),
+        is_old_copy: bool,
+        reports: &[LogReport],
+    ) {
         let ((node, incarnation), now) = (from, self.node.runtime().now());
         for &LogReport { topic, partition, leader_epoch, log } in reports {
             let id = TopicPartition { topic: TopicId(topic), partition: PartitionIndex(partition) };
             let leader_epoch = LeaderEpoch(leader_epoch);
-            let report = Report { incarnation, leader_epoch, log: replica_log(log) };
+            let report = Report { incarnation, leader_epoch, log: replica_log(log), is_old_copy };
             let is_new = self.reports.get(&(id, node)).is_none_or(|(known, _)| *known != report);
             if is_new && is_current(image, id, node, &report) {
                 self.reports.insert((id, node), (report, now));
-                self.waits_until = Some(now + LOG_REPORT_WAIT);
+                self.waits_until = Some(now + UNCLEAN_LOG_REPORT_WAIT);
             }
         }
     }
@@ -64,36 +77,40 @@ impl Elections {
         is_due
     }
 
-    /// The brokers that run, even if they are still starting, and whose release reports logs.
-    pub(super) fn reporters(&self, image: &Image) -> Vec<NodeId> {
+    pub(super) fn reporters(&self, image: &Image) -> Vec<Reporter> {
         let peers = self.node.peers();
-        let reports = |broker: &&Registration| {
-            let heartbeat = peers.contact(&broker.peer_address).and_then(|it| it.heartbeat);
-            peers.report(&broker.peer_address).is_some_and(|health| !health.is_sick)
-                && heartbeat
-                    .is_some_and(|it| it.node == broker.node.0 && it.max_level >= LOG_REPORT_LEVEL)
+        let reporter = |broker: &Registration| {
+            let heartbeat = peers.contact(&broker.peer_address)?.heartbeat?;
+            let is_sick = peers.report(&broker.peer_address)?.is_sick;
+            (heartbeat.node == broker.node.0 && heartbeat.max_level >= LOG_REPORT_LEVEL)
+                .then_some(Reporter { node: broker.node, is_sick })
         };
-        image.brokers().filter(reports).map(|broker| broker.node).collect()
+        image.brokers().filter_map(reporter).collect()
     }
 
     pub(super) fn known_logs(
         &self,
         id: TopicPartition,
         state: &PartitionState,
-        reporters: &[NodeId],
+        reporters: &[Reporter],
     ) -> KnownLogs {
         let (mut known, mut newest) = (KnownLogs::default(), None);
         for node in &state.replicas {
             let found = self.reports.get(&(id, *node));
             if let Some((report, at)) = found.filter(|it| it.0.leader_epoch == state.leader_epoch) {
                 known.reported.push((*node, report.log));
+                known.old_copies.extend(report.is_old_copy.then_some(*node));
                 newest = newest.max(Some(*at));
             }
         }
-        if newest.is_none_or(|at| self.node.runtime().now() < at + LOG_REPORT_WAIT) {
-            known
-                .awaited
-                .extend(state.replicas.iter().copied().filter(|it| reporters.contains(it)));
+        let is_within = |wait| newest.is_none_or(|at| self.node.runtime().now() < at + wait);
+        for reporter in reporters.iter().filter(|it| state.replicas.contains(&it.node)) {
+            if !reporter.is_sick && is_within(LOG_REPORT_WAIT) {
+                known.awaited.push(reporter.node);
+            }
+            if is_within(UNCLEAN_LOG_REPORT_WAIT) {
+                known.responding.push(reporter.node);
+            }
         }
         known
     }

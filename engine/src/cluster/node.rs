@@ -22,7 +22,7 @@ use crate::{
         link::{Link, Network},
     },
     limits::HANDOVER_TIMEOUT,
-    meta::{Image, LocalMetadata, MetaRecord, State, writer::Submission},
+    meta::{Image, LocalMetadata, MetaRecord, NO_LEADER, State, writer::Submission},
     peer::control::ControllerRequest,
     shard::{ControllerRequests, History, Vitals},
 };
@@ -135,9 +135,13 @@ impl Node {
             self.0.until(|| self.0.metadata().filter(|_| membership::has_joined(&self.0)));
         let metadata = metadata.await?;
         metadata.mark_current();
-        let mut history = self.0.runs().history(self.0.registration().map_or(0, |it| it.run));
+        let mut history = self.0.runs().history(self.registered_run());
         history.is_known_to_cluster &= self.0.quorum().is_some_and(|it| it.has_known_origin());
         Ok((metadata.image(), history))
+    }
+
+    fn registered_run(&self) -> u64 {
+        self.0.registration().map_or(0, |it| it.run)
     }
 
     /// Makes this node sick whenever that shard or one of its disks stands still.
@@ -168,7 +172,8 @@ impl Node {
     /// # Errors
     /// As [`Node::joined`].
     pub async fn go_online(&self) -> Result<()> {
-        let begun = self.0.runs().begin(self.0.registration().map_or(0, |it| it.run)).await;
+        let is_awaited = self.0.metadata().is_some_and(|it| awaits_a_lost_log(&it.image()));
+        let begun = self.0.runs().begin(self.registered_run(), is_awaited).await;
         begun.inspect_err(|error| self.0.fail(error.clone()))?;
         self.0.enter_phase(Phase::Serving);
         let is_broker = self.0.options().registration.is_some();
@@ -203,7 +208,13 @@ impl Node {
             self.0.ask_controller(ControllerRequest::Partitions { node, incarnation, requests });
         }
         if !reports.is_empty() {
-            self.0.ask_controller(ControllerRequest::Logs { node, incarnation, reports });
+            let is_old_copy = self.0.runs().is_old_copy(self.registered_run());
+            self.0.ask_controller(ControllerRequest::Logs {
+                is_old_copy,
+                node,
+                incarnation,
+                reports,
+            });
         }
     }
 
@@ -221,4 +232,10 @@ impl Node {
         runtime.within(HANDOVER_TIMEOUT, handing_over).await;
         shared.health().forget_shards();
     }
+}
+
+/// Whether a partition has no leader, and this node has lost its log.
+fn awaits_a_lost_log(image: &Image) -> bool {
+    let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
+    partitions.any(|it| it.leader == NO_LEADER && it.emptied.contains(&image.node_id()))
 }

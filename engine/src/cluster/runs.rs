@@ -3,6 +3,10 @@
 //!
 //! Each run gets a higher number. The node stores it here before the controller stores it in the
 //! registration, so a directory with a lower number is a copy from an earlier run.
+//!
+//! A run takes the next multiple of [`RUN_NUMBER_STEP`]. While a partition waits for a log that this
+//! node has lost, a run on other disks than the awaited ones only adds one. The awaited disks are
+//! therefore those with the last multiple, however often the node has started without them.
 
 use std::{cell::Cell, io, path::PathBuf};
 
@@ -13,7 +17,7 @@ use crate::{
         buf::{Chain, Slice},
         link::LocalFuture,
     },
-    limits::IDENTITY_FILE_CAP_BYTES,
+    limits::{IDENTITY_FILE_CAP_BYTES, RUN_NUMBER_STEP, next_run_number},
     log::{LossMarker, RUN_FILE_NAME},
     peer::{control::Run, frame},
     shard::{History, Loss},
@@ -29,7 +33,10 @@ type Write = Box<dyn Fn(Vec<u8>) -> LocalFuture<'static, Result<()>>>;
 pub(super) struct Runs {
     /// What the directories had at the start. A new directory has nothing.
     found: Vec<Run>,
+    directories: usize,
     boot_id: u64,
+    /// The registered number that this run has replaced.
+    previous: Cell<Option<u64>>,
     /// The number of this run, once it is stored.
     number: Cell<Option<u64>>,
     write: Write,
@@ -58,7 +65,8 @@ impl Runs {
                 Ok(())
             })
         });
-        Ok(Self { found, boot_id, number: Cell::new(None), write })
+        let (previous, number) = (Cell::new(None), Cell::new(None));
+        Ok(Self { found, directories: dirs.len(), boot_id, previous, number, write })
     }
 
     /// Whether these directories have been online in a cluster.
@@ -79,15 +87,27 @@ impl Runs {
         History { loss, is_known_to_cluster: registered > 0 && self.has_been_online() }
     }
 
+    /// Whether a run file proves that these are not the disks that a partition can wait for. A
+    /// corrupt file proves nothing, and neither does a number of a release before 0.4.0.
+    pub(super) fn is_old_copy(&self, registered: u64) -> bool {
+        let awaited = self.previous.get().unwrap_or(registered) / RUN_NUMBER_STEP * RUN_NUMBER_STEP;
+        let oldest = self.found.iter().filter(|run| run.number > 0).map(|run| run.number).min();
+        oldest.is_some_and(|it| it < awaited || (it > RUN_NUMBER_STEP && it % RUN_NUMBER_STEP != 0))
+    }
+
     pub(super) fn number(&self) -> Option<u64> {
         self.number.get()
     }
 
     /// Stores the number of this run, durably. The controller must know of every fault by now,
-    /// because the loss markers are removed.
-    pub(super) async fn begin(&self, registered: u64) -> Result<()> {
+    /// because the loss markers are removed. With `is_awaited`, a partition waits for a lost log.
+    pub(super) async fn begin(&self, registered: u64, is_awaited: bool) -> Result<()> {
+        self.previous.set(Some(registered));
+        let is_substitute = self.found.len() < self.directories || self.is_old_copy(registered);
         let last = self.found.iter().map(|run| run.number).fold(registered, u64::max);
-        self.store(last.saturating_add(1), false).await
+        let keeps_step = is_awaited && is_substitute;
+        self.store(if keeps_step { last.saturating_add(1) } else { next_run_number(last) }, false)
+            .await
     }
 
     /// Stores that every log has been flushed and closed. It does nothing before [`Runs::begin`].
@@ -128,12 +148,40 @@ mod tests {
             let first = start(1).await;
             assert_eq!(first.history(7).loss, Loss::Unflushed, "a lost file hides a reboot");
             assert_eq!(first.history(0).loss, Loss::None, "a new node has nothing to distrust");
-            first.begin(7).await.expect("stored");
+            first.begin(7, true).await.expect("stored");
             assert_eq!(start(1).await.history(8).loss, Loss::None);
             assert_eq!(start(1).await.history(9).loss, Loss::Any);
             assert_eq!(start(2).await.history(8).loss, Loss::Unflushed);
             first.end().await.expect("stored");
             assert_eq!(start(2).await.history(8).loss, Loss::None);
+        });
+    }
+
+    #[test]
+    fn only_the_last_disks_before_a_loss_are_no_old_copy() {
+        let sim = Sim::new(0);
+        let disk = sim.disk();
+        sim.block_on(async move {
+            let mut registered = 0;
+            for (volume, is_awaited, is_old_copy) in [
+                ("/backup", false, false),
+                ("/latest", false, false),
+                ("/empty", true, false),
+                ("/backup", true, true),
+                ("/backup", true, true),
+                ("/latest", true, false),
+                ("/latest", true, false),
+                ("/backup", false, true),
+                ("/backup", false, false),
+            ] {
+                let dirs = [PathBuf::from(volume)];
+                let _may_exist = disk.create_dir(&dirs[0]).await;
+                let runs = Runs::read(disk.clone(), &dirs, 1).await.expect("read");
+                assert_eq!(runs.is_old_copy(registered), is_old_copy, "{volume} {registered}");
+                runs.begin(registered, is_awaited).await.expect("stored");
+                registered = runs.number().expect("a number");
+                assert_eq!(runs.is_old_copy(registered), is_old_copy, "it holds for the run");
+            }
         });
     }
 }

@@ -121,8 +121,9 @@ impl Waiting {
         {
             return crate::notice!(
                 "millrace: waiting for the quorum; this node lacks metadata that node {node} has \
-                 seen committed{}; start a voter that has it, or run `millrace cluster \
-                 recover-quorum` if there is none (see docs/recovery.md)",
+                 seen committed{}; start a voter that has it, restart this node if that one has \
+                 been restored since, or else run `millrace cluster recover-quorum` (see \
+                 docs/recovery.md)",
                 self.problems(view, seeds)
             );
         }

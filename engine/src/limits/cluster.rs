@@ -179,6 +179,17 @@ pub(crate) const LOG_REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// How long an election waits after a replica's report for other brokers that are starting.
 pub(crate) const LOG_REPORT_WAIT: Duration = Duration::from_secs(5);
 
+/// The same for an unclean election, which also waits for brokers with slow disks.
+pub(crate) const UNCLEAN_LOG_REPORT_WAIT: Duration = Duration::from_secs(60);
+
+/// The distance between the numbers of a member's runs. Runs on substitute disks use those between.
+pub(crate) const RUN_NUMBER_STEP: u64 = 1 << 24;
+
+/// The highest number that the run after `last` can get.
+pub(crate) const fn next_run_number(last: u64) -> u64 {
+    (last / RUN_NUMBER_STEP + 1).saturating_mul(RUN_NUMBER_STEP)
+}
+
 /// The size of the files into which a follower copies the batches that it sets aside.
 pub(crate) const SET_ASIDE_FILE_BYTES: usize = 4 << 20;
 

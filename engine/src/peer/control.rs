@@ -266,6 +266,8 @@ pub(crate) enum ControllerRequest {
     Commit(Change),
     /// The broker's logs of partitions without a leader. Protocol level 8.
     Logs {
+        /// The run file proves that the broker has had later disks than these.
+        is_old_copy: bool,
         node: i32,
         incarnation: u64,
         reports: Vec<LogReport>,

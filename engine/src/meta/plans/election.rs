@@ -31,6 +31,10 @@ pub(crate) struct KnownLogs {
     pub(crate) reported: Vec<(NodeId, ReplicaLog)>,
     /// The running brokers that are still given time to report and to be unfenced.
     pub(crate) awaited: Replicas,
+    /// The same for an unclean election, which waits longer and also for sick brokers.
+    pub(crate) responding: Replicas,
+    /// The brokers that are known to have had later disks than their current ones.
+    pub(crate) old_copies: Replicas,
 }
 
 /// How good a log is. A later variant is better.
@@ -78,10 +82,13 @@ impl Election<'_> {
             state.eligible.contains(&node)
                 || returned.is_some_and(|it| it == node || self.ends_alike(state, it, node))
         };
-        let clean = self.best(state, is_clean);
+        let clean = self.best(state, &self.logs.awaited, is_clean);
         let is_forced = is_planted(AnyBug::ElectWhenAllAreEmpty)
             && state.replicas.iter().all(|node| state.emptied.contains(node));
-        let chosen = clean.or_else(|| self.best(state, |_| self.allows_unclean || is_forced));
+        let responding = &self.logs.responding;
+        let may_lose = (self.allows_unclean || is_forced)
+            && responding.iter().all(|node| self.log_of(*node).is_some());
+        let chosen = clean.or_else(|| self.best(state, responding, |_| may_lose));
         let Some(leader) = chosen.filter(|node| self.alive.contains(node)) else { return };
         state.leader = leader;
         state.eligible.extend(state.isr.drain(..));
@@ -107,9 +114,10 @@ impl Election<'_> {
     fn best(
         &self,
         state: &PartitionState,
+        awaited: &[NodeId],
         is_candidate: impl Fn(NodeId) -> bool,
     ) -> Option<NodeId> {
-        let runs = |node: &NodeId| self.alive.contains(node) || self.logs.awaited.contains(node);
+        let runs = |node: &NodeId| self.alive.contains(node) || awaited.contains(node);
         let candidates = state.replicas.iter().copied().filter(|it| runs(it) && is_candidate(*it));
         candidates.min_by_key(|node| Reverse((self.rank(state, *node), self.alive.contains(node))))
     }
@@ -159,8 +167,8 @@ impl Election<'_> {
         end < self.committed_since(last_epoch.max(state.unclean_epoch))
     }
 
-    /// Whether the last electable replica had lost its log, and has one again. That log may be an
-    /// old copy, so every other replica must have had the chance to prove that.
+    /// Whether the last electable replica had lost its log, and has one again. That log may be a
+    /// copy from its last run, so every other replica must have had the chance to prove that.
     fn has_returned(&self, state: &PartitionState, node: NodeId) -> bool {
         // A log from before an unclean election lacks whatever was written after it.
         let is_current = match self.log_of(node) {
@@ -170,6 +178,7 @@ impl Election<'_> {
         state.isr.is_empty()
             && state.eligible.is_empty()
             && is_current
+            && !self.logs.old_copies.contains(&node)
             && state.replicas.iter().all(|other| self.log_of(*other).is_some())
             && !self.lacks_committed(state, node)
             && !self.lacks_an_epoch(state, node)

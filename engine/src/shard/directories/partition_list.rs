@@ -101,7 +101,8 @@ impl<E: Env> Shard<E> {
             all.partition(|id| stored.borrow().partitions.contains(id) || !self.is_offline(*id));
         let partitions = partitions.into_iter().collect();
         // The metadata shows this run only once the broker is unfenced.
-        let run = registered_run(image).max(self.inner.previous_run.get().saturating_add(1));
+        let run = registered_run(image)
+            .max(crate::limits::next_run_number(self.inner.previous_run.get()));
         let list = PartitionList { forgotten: forgotten_directories(image), run, partitions };
         if list != *stored.borrow() {
             let directory = &self.log_directories()[0];

@@ -76,31 +76,26 @@ impl<E: Env> Shard<E> {
         for at in 0..self.log_directories().len() {
             if let Some(names) = self.remove_deleted(at).await {
                 copies.extend(LeftCopy::among(at, &names));
-                self.delete_unassigned(at, &names).await;
+                self.clear_unassigned(at, &names).await;
                 self.set_strays_aside(at, names).await;
             }
         }
         self.remove_copies(copies).await;
     }
 
-    /// Deletes the replicas among `names` that were reassigned while this node was down. They are
-    /// kept as strays if the node has not seen the reassignment, or if it may have had other disks.
-    async fn delete_unassigned(&self, at: usize, names: &[String]) {
+    /// Sets the replicas among `names` aside that were reassigned while this node was down. No
+    /// leader has compared them with its own log since, so they may have records that it has lost.
+    async fn clear_unassigned(&self, at: usize, names: &[String]) {
         let image = self.image();
         for name in names.iter().filter(|_| image.is_replicated()) {
             let Some((topic, index)) = partition_named(name) else { continue };
             let Some(topic) = image.topic(topic) else { continue };
             let state = topic.partition(PartitionIndex(index));
             if state.is_some_and(|state| !state.replicas.contains(&image.node_id())) {
-                let id = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };
                 let directory = &self.log_directories()[at];
                 let found = identity::find(&directory.disk, &directory.path.join(name)).await;
                 let found = found.ok().and_then(identity::Found::topic).unwrap_or(topic.id);
-                let is_reassigned = found == topic.id
-                    && self.has_known_disks()
-                    && image.has_unassigned(id)
-                    && !self.may_be_last_copy(id);
-                if !is_reassigned && !image.has_deleted(found) {
+                if !image.has_deleted(found) {
                     self.keep_unassigned(at, name, found).await;
                     continue;
                 }

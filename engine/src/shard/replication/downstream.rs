@@ -236,14 +236,24 @@ impl<E: Env> Downstream<E> {
             .then_some(partition)
     }
 
-    /// Whether a tiered follower's last records may differ from those that only the bucket has.
-    /// It would soon delete them, but keep their producers and their open transactions.
-    fn doubts(&self, partition: &Partition<E>, follower: NodeId, leader: &LeaderLog) -> bool {
+    /// Whether a follower's records may differ from those before the leader's log start. It would
+    /// soon delete them. After an unclean election they may be the last copy, and a tiered follower
+    /// would keep their producers and their open transactions.
+    fn doubts(
+        &self,
+        partition: &Partition<E>,
+        (node, follower): (NodeId, &FollowerLog),
+        leader: &LeaderLog,
+    ) -> bool {
         let image = self.shard.replicator().image();
-        leader.start > Offset(0)
+        let Some(state) = hosted(&image, partition.id) else { return false };
+        let may_be_last_copy =
+            state.unclean_epoch > Some(follower.last_epoch) && follower.start < leader.start;
+        follower.start < follower.end
+            && leader.start > Offset(0)
             && leader.shared_epoch.is_none_or(|(_, end)| end <= leader.start)
-            && partition.tier().remote_records().is_some()
-            && hosted(&image, partition.id).is_some_and(|state| !state.is_electable(follower))
+            && (may_be_last_copy || partition.tier().remote_records().is_some())
+            && !state.is_electable(node)
     }
 
     /// Answers a subscription. Returns `false` if it must wait.
@@ -265,7 +275,7 @@ impl<E: Env> Downstream<E> {
             shared_epoch: log.epoch_end(follower.last_epoch),
             first_epoch_start: log.first_epoch_start(),
         };
-        let is_suspect = follower.start < follower.end && self.doubts(&partition, node, &leader);
+        let is_suspect = self.doubts(&partition, (node, &follower), &leader);
         let verdict =
             if is_suspect { Verdict::Restart } else { replica::compare(follower, leader) };
         let log_start = leader.start.0;

@@ -151,3 +151,31 @@ fn new_replicas_use_all_racks_and_load_equal_racks_evenly() {
         }
     }
 }
+
+#[test]
+fn an_unclean_election_waits_for_a_slow_broker_that_may_have_the_best_log() {
+    use crate::{meta::plans::election::ReplicaLog, types::Offset};
+    let mut state = cluster("min.insync.replicas", "1");
+    for alive in [&[2, 3][..], &[3], &[1]] {
+        round(&mut state, alive);
+    }
+    let topic = state.image().topic("topic").expect("made");
+    let log = |(node, end): &(i32, i64)| {
+        let (last_epoch, end) = (Some(LeaderEpoch(0)), Offset(*end));
+        (NodeId(*node), ReplicaLog::Present { last_epoch, end, committed: Offset(0) })
+    };
+    let leader = |ends: &[(i32, i64)], responding: &[i32]| {
+        let logs = &KnownLogs {
+            reported: ends.iter().map(log).collect(),
+            responding: responding.iter().copied().map(NodeId).collect(),
+            ..KnownLogs::default()
+        };
+        let mut partition = topic.partitions[0].clone();
+        Election { topic, alive: &[NodeId(1)], logs, allows_unclean: true }.hold(&mut partition);
+        partition.leader.0
+    };
+    assert_eq!(leader(&[(1, 10)], &[1, 3]), -1, "broker 3 has not reported");
+    assert_eq!(leader(&[(1, 10), (3, 11)], &[1, 3]), -1, "its log is better");
+    assert_eq!(leader(&[(1, 10), (3, 9)], &[1, 3]), 1);
+    assert_eq!(leader(&[(1, 10), (3, 11)], &[]), 1, "the wait has ended");
+}
