@@ -4,9 +4,9 @@
 //! Each run gets a higher number. The node stores it here before the controller stores it in the
 //! registration, so a directory with a lower number is a copy from an earlier run.
 //!
-//! A run takes the next multiple of [`RUN_NUMBER_STEP`]. While a partition waits for a log that this
-//! node has lost, a run on other disks than the awaited ones only adds one. The awaited disks are
-//! therefore those with the last multiple, however often the node has started without them.
+//! A run takes the next multiple of [`RUN_NUMBER_STEP`]. While a partition waits for a log that
+//! this node has lost, a run on other disks than the awaited ones only adds one. The awaited disks
+//! are therefore those with the last multiple, however often the node has started without them.
 
 use std::{cell::Cell, io, path::PathBuf};
 

@@ -90,6 +90,8 @@ impl Election<'_> {
             && responding.iter().all(|node| self.log_of(*node).is_some());
         let chosen = clean.or_else(|| self.best(state, responding, |_| may_lose));
         let Some(leader) = chosen.filter(|node| self.alive.contains(node)) else { return };
+        assert!(clean.is_some() || may_lose, "no unclean election happens unasked");
+        assert!(!state.isr.contains(&leader), "a live in-sync replica would have led at once");
         state.leader = leader;
         state.eligible.extend(state.isr.drain(..));
         state.eligible.retain(|node| clean.is_some() && *node != leader);

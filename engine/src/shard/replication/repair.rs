@@ -34,15 +34,20 @@ impl<E: Env> Shard<E> {
     pub(super) fn schedule_repair(&self, partition: &Partition<E>, kind: RepairKind) {
         let (replicator, id, offsets) =
             (self.replicator(), partition.id, partition.log().offsets());
+        if let RepairKind::Truncate(to) = kind {
+            assert!(to < offsets.log_end(), "a truncation removes records");
+        }
         let image = replicator.image();
         let Some(state) = hosted(&image, id) else { return };
         partition.resign();
+        assert!(!partition.leads(), "a log that awaits its repair takes no writes");
         let discards =
             matches!(kind, RepairKind::Restart(_)) && offsets.log_start() < offsets.log_end();
         if discards && state.is_electable(image.node_id()) {
             return self.raise_fault(id, FaultKind::Stale);
         }
-        if matches!(kind, RepairKind::Restart(start) if partition.tier().gate().defers_restart(start))
+        if let RepairKind::Restart(start) = kind
+            && partition.tier().gate().defers_restart(start)
         {
             return;
         }
