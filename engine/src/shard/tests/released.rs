@@ -55,6 +55,18 @@ async fn start(context: ShardContext<Message>, path: PathBuf) -> Shard<RealEnv> 
     Shard::start(parts).await
 }
 
+/// The next message, other than the shard's announcements of the image that it has applied.
+async fn next_response(mesh: &Mesh<Message>) -> Message {
+    use frame::Header::{Applied, Retired};
+    loop {
+        match mesh.recv().await {
+            Message::Data { frame, .. }
+                if matches!(frame.decode(), Ok(Applied { .. } | Retired { .. })) => {}
+            response => return response,
+        }
+    }
+}
+
 #[test]
 fn more_typed_requests_than_the_queue_holds_all_get_their_responses() {
     beside_a_shard(async |context, path| {
@@ -75,7 +87,7 @@ fn requests_that_no_shard_sends_get_their_released_responses() {
         let (from, mesh) = (context.id, &context.mesh);
         let ask = async |message| {
             assert!(mesh.send(SERVER, message).await.is_ok(), "the shard runs");
-            mesh.recv().await
+            next_response(mesh).await
         };
         let of = |index| TopicPartition { topic: TopicId::NONE, partition: PartitionIndex(index) };
         let partition = [0, 1].map(of).into_iter().find(|it| owner_of(*it, 2) == SERVER);
