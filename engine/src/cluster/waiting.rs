@@ -137,7 +137,10 @@ impl Waiting {
         };
         let has_lost_voter = view.log_end == 0 || positions.recent().iter().any(is_replaced);
         let hint = match has_lost_voter && !is_new {
-            true => "; if most voters have lost their disks, see docs/recovery.md",
+            true => {
+                "; check that the voters' volumes are mounted, and if most of them are lost, \
+                     see docs/recovery.md"
+            }
             false => "",
         };
         let problems = self.problems(view, seeds);

@@ -152,12 +152,16 @@ impl Status {
             layout.moving.len()
         ))?;
         if short + offline > 0 {
-            output.line(
-                "             See `millrace topics describe --under-replicated-partitions`.",
-            )?;
+            let kind = if short > 0 { "under-replicated" } else { "unavailable" };
+            output.line(&format!(
+                "             See `millrace topics describe --{kind}-partitions`."
+            ))?;
         }
         if let Some(Feature { level, max, .. }) = self.protocol {
-            let advice = format!("; `millrace cluster finalize-upgrade` raises it to {max}");
+            let advice = format!(
+                "; after all nodes are upgraded, `millrace cluster finalize-upgrade` raises it \
+                 to {max}"
+            );
             let advice = if level < max { advice.as_str() } else { "" };
             output.line(&format!("Protocol:    level {level}{advice}"))?;
         }

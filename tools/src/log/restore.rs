@@ -95,6 +95,12 @@ impl Restore {
         };
         let (mut output, topic) = (Output::new(), &self.topic);
         output.escaped_line(&format!("{verb} {restored} record(s) to {topic}-{partition}."))?;
+        if !self.dry_run {
+            output.line(
+                "Before you discard the files, check that the topic's retention.ms covers the \
+                 old timestamps.",
+            )?;
+        }
         if aborted > 0 {
             output.line(&format!("Left out {aborted} record(s) of aborted transactions."))?;
         }

@@ -72,6 +72,13 @@ impl ElectLeaders {
         } else {
             print_lines(&elected, name)?
         }
+        if matches!(election, Election::Unclean) && elected.values().any(Result::is_ok) {
+            millrace_engine::notice!(
+                "millrace: warning: an unclean election loses the records that the new leader \
+                 lacks, which are all of them if no log was left; reset the group offsets that lie \
+                 beyond the new log ends"
+            );
+        }
         let mut failed = Vec::new();
         for ((topic, partition), result) in &elected {
             if let Err(error) = result

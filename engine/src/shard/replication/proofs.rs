@@ -64,7 +64,7 @@ impl Proofs {
         from: Offset,
         leader_since: Option<LeaderEpoch>,
     ) {
-        assert!(!partition.leads(), "only a follower drops its tail");
+        assert!(follows(partition), "only a follower drops its tail");
         let (log, offsets) = (partition.log(), partition.log().offsets());
         let from = from.max(offsets.log_start());
         let is_covered = leader_since.is_some_and(|since| {
@@ -84,7 +84,7 @@ impl Proofs {
         leader_start: Offset,
         leader_since: Option<LeaderEpoch>,
     ) {
-        assert!(!partition.leads(), "only a follower starts again");
+        assert!(follows(partition), "only a follower starts again");
         let log = partition.log();
         let (end, last_epoch) = (log.offsets().log_end(), log.latest_epoch());
         let is_clean = hosted(image, partition.id).is_some_and(|it| it.unclean_epoch <= last_epoch);
@@ -109,4 +109,9 @@ impl Proofs {
     pub(super) fn is_unproven(&self, id: TopicPartition) -> bool {
         self.unproven.borrow().contains(&id)
     }
+}
+
+/// The planted bug leaves a leader its old subscription, and the simulator must see the result.
+fn follows<E: Env>(partition: &Partition<E>) -> bool {
+    !partition.leads() || is_planted(AnyBug::FollowOldLeader)
 }

@@ -117,7 +117,10 @@ impl Link {
         let session = security.tls(host.trim_matches(['[', ']'])).map_err(ClientError::invalid)?;
         let advice = match session {
             Some(_) => "if the listener requires a client certificate, set ssl.keystore.location",
-            None => "if the listener uses TLS, set security.protocol to SSL or SASL_SSL",
+            None => {
+                "if the listener uses TLS, set security.protocol to SSL or SASL_SSL; \
+                     otherwise it may have reached a limit of connections"
+            }
         };
         let deadline = Instant::now() + request_timeout;
         let halves = session.map(|it| tls::handshake(it, &mut stream, address, deadline));

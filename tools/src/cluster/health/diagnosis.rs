@@ -243,10 +243,11 @@ const OF_PARTITIONS: [(&str, &str, &str); 5] = [
     (
         "partitions_offline",
         "without a leader, so reads and writes fail",
-        "Bring back the replicas on BROKERS. Restart a broker whose volume was not mounted. If \
-         they are gone for good, `millrace topics elect-leaders --election-type unclean \
-         --all-topic-partitions` elects the best logs that are left, which can lose acknowledged \
-         records. Then reset the group offsets that lie beyond the new log ends.",
+        "Bring back the replicas on BROKERS, with their latest disks. The log of a running \
+         broker says what its replica waits for; on a single node it also names the remedy. If a \
+         cluster has lost those disks for good, `millrace topics elect-leaders --election-type \
+         unclean --topic T --partition N` elects the best log that is left, which can lose \
+         acknowledged records. Then reset the group offsets that lie beyond the new log end.",
     ),
     (
         "partitions_leader_unresponsive",
