@@ -20,6 +20,7 @@ pub mod quantity;
 mod queue;
 mod random;
 mod recording;
+mod released;
 pub mod report;
 pub mod result;
 pub mod run;

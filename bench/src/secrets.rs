@@ -9,7 +9,7 @@ use std::{
 
 use millrace_engine::text::{HIDDEN, hide_login, is_secret, shown_value};
 
-use crate::{result::RunResult, scenario::Scenario};
+use crate::{result::RunFigures, scenario::Workload};
 
 /// The names without a dot that a target may set: the flags of `millrace serve` that take a value.
 const SERVE_FLAGS: [&str; 9] = [
@@ -75,7 +75,7 @@ fn is_setting(piece: &str) -> bool {
     })
 }
 
-impl Scenario {
+impl Workload {
     fn setting_lists(&mut self) -> [&mut Vec<String>; 3] {
         [&mut self.topic_config, &mut self.producer_property, &mut self.consumer_property]
     }
@@ -95,7 +95,7 @@ impl Scenario {
     }
 }
 
-impl RunResult {
+impl RunFigures {
     /// Replaces every secret with `[hidden]`: in the command line, the scenario, the targets, and
     /// the settings and error messages of clients and brokers.
     pub fn hide_secrets(&mut self) {
@@ -127,7 +127,7 @@ impl RunResult {
 
 /// Hides the secrets of a scenario's TOML, and returns their values.
 fn hide_in_scenario(toml: &mut String) -> Vec<String> {
-    let Ok(mut scenario) = Scenario::parse("", toml) else {
+    let Ok(mut scenario) = Workload::parse("", toml) else {
         *toml = toml.split('\n').map(hidden).collect::<Vec<_>>().join("\n");
         return Vec::new();
     };

@@ -6,7 +6,7 @@ use super::interval;
 use crate::{
     bootstrap,
     report::units,
-    result::{BacklogFigure, Estimate, Repetition, TargetResult},
+    result::{BacklogFigure, Estimate, RepetitionFigures, TargetFigures},
     spread::Spread,
 };
 
@@ -48,8 +48,8 @@ struct Figure {
     /// Its name in `result.json`.
     key: &'static str,
     more_is_worse: bool,
-    whole: fn(&TargetResult) -> Option<f64>,
-    each: fn(&TargetResult) -> Vec<Option<f64>>,
+    whole: fn(&TargetFigures) -> Option<f64>,
+    each: fn(&TargetFigures) -> Vec<Option<f64>>,
     format: fn(f64) -> String,
 }
 
@@ -124,12 +124,12 @@ const BACKLOG_FIGURES: [Figure; 2] = [
     },
 ];
 
-fn each(target: &TargetResult, pick: fn(&Repetition) -> Option<f64>) -> Vec<Option<f64>> {
+fn each(target: &TargetFigures, pick: fn(&RepetitionFigures) -> Option<f64>) -> Vec<Option<f64>> {
     target.repetitions.iter().map(pick).collect()
 }
 
 /// Each figure of which `target` has enough repetitions, by its name in `result.json`.
-pub(crate) fn estimates(target: &TargetResult, seed: u64) -> BTreeMap<String, Estimate> {
+pub(crate) fn estimates(target: &TargetFigures, seed: u64) -> BTreeMap<String, Estimate> {
     let estimate = |it: &Figure| bootstrap::median(&it.repetitions(target), seed);
     let of_backlog = BacklogFigure::ALL.into_iter().filter_map(|figure| {
         let values: Vec<f64> = target.backlog_reads(figure).into_iter().flatten().collect();
@@ -141,8 +141,8 @@ pub(crate) fn estimates(target: &TargetResult, seed: u64) -> BTreeMap<String, Es
 
 /// All figures that both targets have.
 pub(super) fn changes(
-    before: &TargetResult,
-    after: &TargetResult,
+    before: &TargetFigures,
+    after: &TargetFigures,
     threshold: f64,
 ) -> impl Iterator<Item = Change> {
     let has_backlog = before.has_backlog() || after.has_backlog();
@@ -152,7 +152,7 @@ pub(super) fn changes(
 }
 
 impl Figure {
-    fn change(&self, one: &TargetResult, other: &TargetResult, threshold: f64) -> Option<Change> {
+    fn change(&self, one: &TargetFigures, other: &TargetFigures, threshold: f64) -> Option<Change> {
         let (ours, theirs) = (self.repetitions(one), self.repetitions(other));
         let interval = interval::of_ratio(&ours, &theirs);
         let (before, after) = match interval {
@@ -172,7 +172,7 @@ impl Figure {
     }
 
     /// Its value in each repetition; none where one of them lacks it.
-    fn repetitions(&self, target: &TargetResult) -> Vec<f64> {
+    fn repetitions(&self, target: &TargetFigures) -> Vec<f64> {
         let values: Option<Vec<f64>> = (self.each)(target).into_iter().collect();
         let usable = |values: &Vec<f64>| values.iter().all(|it| it.is_finite() && *it > 0.0);
         values.filter(usable).unwrap_or_default()

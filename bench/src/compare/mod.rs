@@ -13,7 +13,7 @@ pub use figure::{Change, Verdict};
 
 use crate::{
     report::TargetView,
-    result::{RunResult, TargetResult},
+    result::{RunFigures, TargetFigures},
 };
 
 /// Settings that differ beyond these are not listed.
@@ -36,7 +36,11 @@ impl Comparison {
     ///
     /// # Errors
     /// Why the two cannot be compared, in one line.
-    pub fn of(earlier: &RunResult, later: &RunResult, threshold: f64) -> Result<Self, String> {
+    pub fn between(
+        earlier: &RunFigures,
+        later: &RunFigures,
+        threshold: f64,
+    ) -> Result<Self, String> {
         if earlier.scenario != later.scenario {
             let (one, other) = (&earlier.scenario, &later.scenario);
             return Err(format!("the scenarios differ: {one} and {other}"));
@@ -79,9 +83,9 @@ impl Comparison {
     }
 }
 
-type Pair<'r> = (&'r TargetResult, &'r TargetResult);
+type Pair<'r> = (&'r TargetFigures, &'r TargetFigures);
 
-fn pairs<'r>(earlier: &'r RunResult, later: &'r RunResult) -> Result<Vec<Pair<'r>>, String> {
+fn pairs<'r>(earlier: &'r RunFigures, later: &'r RunFigures) -> Result<Vec<Pair<'r>>, String> {
     let (before, after) = (TargetView::all(&[earlier]), TargetView::all(&[later]));
     let alone = before.len() == 1 && after.len() == 1;
     let mut pairs = Vec::new();
@@ -99,8 +103,8 @@ fn pairs<'r>(earlier: &'r RunResult, later: &'r RunResult) -> Result<Vec<Pair<'r
 }
 
 /// The scenario settings that differ between the runs. The description is not a setting.
-fn other_settings(earlier: &RunResult, later: &RunResult) -> Vec<String> {
-    let lines = |run: &RunResult| -> Vec<String> {
+fn other_settings(earlier: &RunFigures, later: &RunFigures) -> Vec<String> {
+    let lines = |run: &RunFigures| -> Vec<String> {
         let lines = run.manifest.scenario_toml.lines().map(str::trim);
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
         // Results from before these keys have their defaults without saying so.

@@ -1,34 +1,34 @@
 use super::*;
-use crate::result::{Latency, Manifest, Repetition};
+use crate::result::{Latency, Manifest, RepetitionFigures};
 
 /// A run of one target with this p99 in each repetition.
-fn run(p99s_us: &[f64]) -> RunResult {
-    let repetition = |us: &f64| Repetition {
+fn run(p99s_us: &[f64]) -> RunFigures {
+    let repetition = |us: &f64| RepetitionFigures {
         throughput_records_per_s: 1_000.0,
         ack_p99_us: Some(*us),
-        ..Repetition::default()
+        ..RepetitionFigures::default()
     };
-    let target = TargetResult {
+    let target = TargetFigures {
         name: "millrace".to_owned(),
         valid: true,
         durability: "flushed".to_owned(),
         throughput_records_per_s: 1_000.0,
         ack_latency_us: Latency { p99: p99s_us.first().copied(), ..Latency::default() },
         repetitions: p99s_us.iter().map(repetition).collect(),
-        ..TargetResult::default()
+        ..TargetFigures::default()
     };
     let manifest = Manifest { scenario_toml: "rate = 1000\n".to_owned(), ..Manifest::default() };
-    RunResult {
+    RunFigures {
         valid: true,
         scenario: "small".to_owned(),
         manifest,
         targets: vec![target],
-        ..RunResult::default()
+        ..RunFigures::default()
     }
 }
 
 fn p99_verdict(before: &[f64], after: &[f64]) -> Verdict {
-    let comparison = Comparison::of(&run(before), &run(after), 0.1).expect("of one scenario");
+    let comparison = Comparison::between(&run(before), &run(after), 0.1).expect("of one scenario");
     comparison.changes.iter().find(|it| it.figure == "ack p99").expect("both have it").verdict
 }
 
@@ -45,7 +45,8 @@ fn a_change_counts_only_beyond_the_threshold_and_beyond_noise() {
 
 #[test]
 fn one_repetition_is_judged_by_the_threshold_and_the_reader_is_told() {
-    let comparison = Comparison::of(&run(&[100.0]), &run(&[120.0]), 0.1).expect("of one scenario");
+    let comparison =
+        Comparison::between(&run(&[100.0]), &run(&[120.0]), 0.1).expect("of one scenario");
     assert_eq!(comparison.worse().map(|it| it.figure).collect::<Vec<_>>(), ["ack p99"]);
     assert!(comparison.notes.iter().any(|it| it.contains("may be noise")), "{comparison}");
 }
@@ -54,7 +55,7 @@ fn one_repetition_is_judged_by_the_threshold_and_the_reader_is_told() {
 fn less_throughput_is_worse() {
     let (earlier, mut later) = (run(&[100.0]), run(&[100.0]));
     later.targets[0].throughput_records_per_s = 800.0;
-    let comparison = Comparison::of(&earlier, &later, 0.1).expect("of one scenario");
+    let comparison = Comparison::between(&earlier, &later, 0.1).expect("of one scenario");
     assert_eq!(comparison.worse().map(|it| it.figure).collect::<Vec<_>>(), ["records/s"]);
 }
 
@@ -68,13 +69,13 @@ fn what_says_nothing_about_the_other_is_refused() {
     invalid.targets[0].invalid_reason = Some("the requested rate was not sustained".to_owned());
     let mut others = good.clone();
     others.targets[0].name = "kafka".to_owned();
-    others.targets.push(TargetResult { name: "other".to_owned(), ..others.targets[0].clone() });
+    others.targets.push(TargetFigures { name: "other".to_owned(), ..others.targets[0].clone() });
     for (later, reason) in [
         (&other_scenario, "the scenarios differ: small and large"),
         (&invalid, "millrace in the second run is invalid: the requested rate was not sustained"),
         (&others, "the runs have no target in common"),
     ] {
-        assert_eq!(Comparison::of(&good, later, 0.1).expect_err("no comparison"), reason);
+        assert_eq!(Comparison::between(&good, later, 0.1).expect_err("no comparison"), reason);
     }
 }
 
@@ -83,7 +84,7 @@ fn a_reworded_description_is_not_reported_as_a_changed_setting() {
     let (mut earlier, mut later) = (run(&[100.0; 3]), run(&[100.0; 3]));
     earlier.manifest.scenario_toml += "description = \"Old words.\"\n";
     later.manifest.scenario_toml += "description = \"New words.\"\n";
-    let comparison = Comparison::of(&earlier, &later, 0.1).expect("of one scenario");
+    let comparison = Comparison::between(&earlier, &later, 0.1).expect("of one scenario");
     assert_eq!(other_settings(&earlier, &later), Vec::<String>::new(), "{comparison}");
 }
 
@@ -92,7 +93,7 @@ fn other_settings_and_another_durability_are_told() {
     let (earlier, mut later) = (run(&[100.0]), run(&[100.0]));
     later.manifest.scenario_toml = "rate = 2000\n".to_owned();
     later.targets[0].durability = "in memory".to_owned();
-    let comparison = Comparison::of(&earlier, &later, 0.1).expect("of one scenario");
+    let comparison = Comparison::between(&earlier, &later, 0.1).expect("of one scenario");
     assert_eq!(
         comparison.notes[..3],
         [

@@ -6,10 +6,10 @@ use super::{
     target_view::{TargetView, durability},
     units,
 };
-use crate::result::{BacklogFigure, FaultKind, RunResult, TargetResult};
+use crate::result::{BacklogFigure, FaultKind, RunFigures, TargetFigures};
 
 /// What was measured, whether it counts, and what came out, in a sentence.
-pub fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
+pub fn heading(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
     let first = runs[0];
     let mut loads: Vec<&str> = runs.iter().map(|run| run.manifest.load.as_str()).collect();
     loads.dedup();
@@ -28,7 +28,7 @@ pub fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
     let whole = runs
         .iter()
         .filter(|run| !run.valid && run.targets.iter().all(|it| it.valid || it.point.is_some()));
-    let invalid = |run: &&RunResult| {
+    let invalid = |run: &&RunFigures| {
         let reason = run.invalid_reason.as_deref().unwrap_or("no reason given");
         warning("This run is invalid:", reason)
     };
@@ -101,7 +101,7 @@ pub fn card(view: &TargetView<'_>) -> Element {
 
 /// The gaps of the `other` kinds of faults and of the hand-backs, and the delivery check.
 fn fault_facts(
-    target: &TargetResult,
+    target: &TargetFigures,
     others: &[(FaultKind, Option<f64>)],
 ) -> Vec<(&'static str, String)> {
     let duration = |value| units::or_missing(value, units::duration);

@@ -129,13 +129,16 @@ pub fn key(
     views: &[TargetView<'_>],
     figure: impl Fn(&TargetView<'_>) -> Option<String>,
 ) -> Element {
-    let entry = |view: &TargetView<'_>| {
-        let figure = figure(view)?;
-        let name = element("span").with("class", "name").text(view.label());
-        let entry = element("li").with("class", view.tint).child(name).text(" ");
-        Some(entry.child(element("b").text(figure)))
+    legend(views.iter().filter_map(|view| Some((view.tint, view.label(), figure(view)?))))
+}
+
+/// A key of colours, names and figures.
+pub fn legend(entries: impl Iterator<Item = (&'static str, String, String)>) -> Element {
+    let entry = |(tint, name, figure): (&str, String, String)| {
+        let name = element("span").with("class", "name").text(name);
+        element("li").with("class", tint).child(name).text(" ").child(element("b").text(figure))
     };
-    element("ul").with("class", "key").children(views.iter().filter_map(entry))
+    element("ul").with("class", "key").children(entries.map(entry))
 }
 
 /// The name and colour of one target alone.

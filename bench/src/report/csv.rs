@@ -4,11 +4,13 @@
 use millrace_engine::text::csv_cell;
 
 use super::{backlog, faults::gap_us, target_view::TargetView};
-use crate::result::{BacklogFigure, FaultResult, Latency, RunResult, TargetResult, hand_back_name};
+use crate::result::{
+    BacklogFigure, FaultFigures, Latency, RunFigures, TargetFigures, hand_back_name,
+};
 
 /// Writes the table, its names in the first line.
-pub fn csv(runs: &[RunResult]) -> String {
-    let runs: Vec<&RunResult> = runs.iter().collect();
+pub fn render_csv(runs: &[RunFigures]) -> String {
+    let runs: Vec<&RunFigures> = runs.iter().collect();
     let views = TargetView::all(&runs);
     let faults = views.iter().map(|it| it.target.faults.len()).max().unwrap_or(0);
     let reads = views.iter().map(|it| backlog::repetitions(it.target)).max().unwrap_or(0);
@@ -84,8 +86,8 @@ fn latency(name: &str, latency: Option<&Latency>) -> Vec<(String, String)> {
 }
 
 /// The columns of fault `number`, which are empty for a target with fewer faults.
-fn fault(number: usize, fault: Option<&FaultResult>) -> Vec<(String, String)> {
-    let none = FaultResult::default();
+fn fault(number: usize, fault: Option<&FaultFigures>) -> Vec<(String, String)> {
+    let none = FaultFigures::default();
     let it = fault.unwrap_or(&none);
     let given = |value: Option<f64>| value.map_or_else(String::new, |it| it.to_string());
     let cells = [
@@ -108,7 +110,7 @@ fn fault(number: usize, fault: Option<&FaultResult>) -> Vec<(String, String)> {
 }
 
 /// The medians of the read of a backlog, and then the figures of so many `repetitions`.
-fn backlog_reads(target: &TargetResult, repetitions: usize) -> Vec<(String, String)> {
+fn backlog_reads(target: &TargetFigures, repetitions: usize) -> Vec<(String, String)> {
     let given = |value: Option<f64>| value.map_or_else(String::new, |it| it.to_string());
     let medians = BacklogFigure::ALL.map(|it| (it.key().into(), given(target.backlog_median(it))));
     let each = (0..repetitions).flat_map(|at| {

@@ -9,7 +9,7 @@ use super::{
     target_view::TargetView,
     timeline, units,
 };
-use crate::result::{FaultDelivery, FaultKind, FaultResult, Second, TargetResult};
+use crate::result::{FaultDelivery, FaultFigures, FaultKind, SecondFigures, TargetFigures};
 
 /// The width of a letter of a label, to decide whether the label fits.
 const LETTER_PX: f64 = 7.5;
@@ -39,7 +39,7 @@ pub fn are_present(views: &[TargetView<'_>]) -> bool {
 }
 
 /// The longest gap in microseconds for each kind of fault that `target` had.
-pub fn longest_gaps(target: &TargetResult) -> Vec<(FaultKind, Option<f64>)> {
+pub fn longest_gaps(target: &TargetFigures) -> Vec<(FaultKind, Option<f64>)> {
     let longest = |kind: FaultKind| {
         let mut faults = target.faults.iter().filter(|it| it.kind == kind).peekable();
         faults.peek()?;
@@ -49,12 +49,12 @@ pub fn longest_gaps(target: &TargetResult) -> Vec<(FaultKind, Option<f64>)> {
 }
 
 /// The length of a fault's longest gap in microseconds.
-pub fn gap_us(fault: &FaultResult) -> Option<f64> {
+pub fn gap_us(fault: &FaultFigures) -> Option<f64> {
     fault.longest_gap.map(|gap| gap.length_us)
 }
 
 /// The longest gap in microseconds at any hand-back of leadership.
-pub fn longest_hand_back_us(target: &TargetResult) -> Option<f64> {
+pub fn longest_hand_back_us(target: &TargetFigures) -> Option<f64> {
     (0..target.faults.len()).filter_map(|at| target.hand_back_gap_us(at)).reduce(f64::max)
 }
 
@@ -94,7 +94,7 @@ pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
 
 /// One line for each fault of a target, for a terminal.
 pub fn lines(view: &TargetView<'_>) -> Vec<String> {
-    let line = |(at, fault): (usize, &FaultResult)| {
+    let line = |(at, fault): (usize, &FaultFigures)| {
         let FaultDelivery { acknowledged, lost, duplicated, reordered, failed, .. } =
             fault.delivery;
         let gap = gap_us(fault).map(|us| units::duration(us) + " without acknowledgements");
@@ -114,7 +114,7 @@ pub fn lines(view: &TargetView<'_>) -> Vec<String> {
     view.target.faults.iter().enumerate().map(line).collect()
 }
 
-fn title(fault: &FaultResult, target: &TargetResult) -> String {
+fn title(fault: &FaultFigures, target: &TargetFigures) -> String {
     let title = format!("{} node {}", fault.kind.name(), fault.node);
     match target.repetitions.len() {
         0 | 1 => title,
@@ -127,17 +127,18 @@ fn seconds(seconds: f64) -> String {
 }
 
 /// Each fault with the second at which its repetition starts on the time axis.
-fn placed(target: &TargetResult) -> Vec<(&FaultResult, f64)> {
+fn placed(target: &TargetFigures) -> Vec<(&FaultFigures, f64)> {
     let starts = target.seconds.iter().enumerate().filter(|(_, second)| second.at_s == 0);
     let starts: Vec<usize> = starts.map(|(at, _)| at).collect();
-    let start = |it: &FaultResult| starts.get(usize::try_from(it.repetition).ok()?.checked_sub(1)?);
+    let start =
+        |it: &FaultFigures| starts.get(usize::try_from(it.repetition).ok()?.checked_sub(1)?);
     target.faults.iter().filter_map(|it| Some((it, *start(it)? as f64))).collect()
 }
 
 /// A vertical line at the start of each fault of a target.
 pub fn marks(view: &TargetView<'_>, frame: &Frame, across: &Axis) -> Vec<Element> {
     let (bottom, top) = frame.upwards();
-    let mark = |(fault, start): (&FaultResult, f64)| {
+    let mark = |(fault, start): (&FaultFigures, f64)| {
         let x = across.place(start + fault.at_s);
         element("g").with("class", view.tint).child(line("fault", (x, top), (x, bottom)))
     };
@@ -177,7 +178,7 @@ fn timeline(view: &TargetView<'_>, all: &[TargetView<'_>], size: Size) -> Elemen
     let longest = all.iter().map(|it| it.target.seconds.len()).max().unwrap_or(0);
     let across = Axis::time(longest as f64, frame.across(), 52.0);
     let faults = placed(view.target);
-    let rate = |second: &Second| Some(second.acknowledged_records as f64);
+    let rate = |second: &SecondFigures| Some(second.acknowledged_records as f64);
     let points = timeline::points(&view.target.seconds, &rate).into_iter();
     let points: Vec<_> =
         points.map(|(at, rate)| Some((across.place(at), up.place(rate?)))).collect();
@@ -197,7 +198,7 @@ fn timeline(view: &TargetView<'_>, all: &[TargetView<'_>], size: Size) -> Elemen
 }
 
 /// Shades the time in which the node was down, and the time in which it caught up.
-fn bands((fault, start): (&FaultResult, f64), frame: &Frame, across: &Axis) -> [Element; 2] {
+fn bands((fault, start): (&FaultFigures, f64), frame: &Frame, across: &Axis) -> [Element; 2] {
     let (bottom, top) = frame.upwards();
     let place = |at: Option<f64>| across.place(start + at.unwrap_or(f64::MAX));
     let began = place(Some(fault.at_s));
@@ -211,9 +212,9 @@ fn bands((fault, start): (&FaultResult, f64), frame: &Frame, across: &Axis) -> [
 
 /// Above the plot: a bar for each fault's longest gap, its length, and the fault's name. Faults too
 /// close for a label each share one, which has their longest gap.
-fn annotations(faults: &[(&FaultResult, f64)], frame: &Frame, across: &Axis) -> Vec<Element> {
+fn annotations(faults: &[(&FaultFigures, f64)], frame: &Frame, across: &Axis) -> Vec<Element> {
     let mut drawn = Vec::new();
-    let mut groups: Vec<(f64, Vec<&FaultResult>)> = Vec::new();
+    let mut groups: Vec<(f64, Vec<&FaultFigures>)> = Vec::new();
     for (fault, start) in faults {
         if let Some(gap) = fault.longest_gap {
             let from = across.place(start + gap.from_s);
@@ -234,7 +235,7 @@ fn annotations(faults: &[(&FaultResult, f64)], frame: &Frame, across: &Axis) -> 
     drawn
 }
 
-fn caption(group: &[&FaultResult]) -> [String; 2] {
+fn caption(group: &[&FaultFigures]) -> [String; 2] {
     let name = match group {
         [one] => format!("{} {}", one.kind.name(), one.node),
         [first, ..] if group.iter().all(|it| it.kind == first.kind) => {
@@ -246,7 +247,7 @@ fn caption(group: &[&FaultResult]) -> [String; 2] {
     [name, units::or_missing(longest, units::duration)]
 }
 
-fn caption_px(group: &[&FaultResult]) -> f64 {
+fn caption_px(group: &[&FaultFigures]) -> f64 {
     let letters = caption(group).map(|text| text.chars().count());
     (letters[0].max(letters[1]) + 1) as f64 * LETTER_PX
 }
@@ -266,7 +267,7 @@ pub fn tables(views: &[TargetView<'_>]) -> Element {
     element("div").with("class", "scroll").children(faulted.map(table))
 }
 
-fn row((at, fault): (usize, &FaultResult), target: &TargetResult) -> Element {
+fn row((at, fault): (usize, &FaultFigures), target: &TargetFigures) -> Element {
     let FaultDelivery { acknowledged, lost, duplicated, reordered, failed, late } = fault.delivery;
     let plural = if fault.partitions_led == 1 { "" } else { "s" };
     let mut details = format!("led {} partition{plural}", fault.partitions_led);

@@ -1,24 +1,19 @@
 //! The fsync floor in a report: a reference curve, a sentence, and each target's ratio to it.
 
-use super::{target_view::TargetView, units};
-use crate::result::{FsyncFloor, RunResult, TargetResult};
+use super::{percentiles::Curve, target_view::TargetView, units};
+use crate::result::{FloorFigures, RunFigures};
 
 /// Its name in drawings and in the summary.
 pub const NAME: &str = "fsync floor";
 
-/// The floor of each run that has one, in the form of a target, so that a plot can draw it.
-pub fn as_targets<'r>(runs: &[&'r RunResult]) -> Vec<(&'r RunResult, TargetResult)> {
-    let target = |(number, run): (usize, &&'r RunResult)| {
-        let ack_latency_us = run.fsync_floor.as_ref()?.latency_us.clone();
+/// The curve of each run's floor, if it has one.
+pub fn curves<'r>(runs: &[&'r RunFigures]) -> Vec<Curve<'r>> {
+    let curve = |(number, run): (usize, &&'r RunFigures)| {
+        let latency = &run.fsync_floor.as_ref()?.latency_us;
         let name = if runs.len() > 1 { format!("{NAME} ({number})") } else { NAME.to_owned() };
-        Some((*run, TargetResult { name, valid: true, ack_latency_us, ..TargetResult::default() }))
+        Some(Curve { name, tint: "floor", is_valid: true, latency })
     };
-    (1..).zip(runs).filter_map(target).collect()
-}
-
-/// The view of one of [`as_targets`], in the floor's own colour.
-pub fn view<'r>((run, target): &'r (&'r RunResult, TargetResult)) -> TargetView<'r> {
-    TargetView { name: target.name.clone(), tint: "floor", run, target }
+    (1..).zip(runs).filter_map(curve).collect()
 }
 
 /// A target's p99 divided by the floor's. The floor is no reference for a target without fsync.
@@ -29,7 +24,7 @@ pub fn ratio(view: &TargetView<'_>) -> Option<f64> {
 }
 
 /// What the floor is, with its figures.
-pub fn explanation(floor: &FsyncFloor) -> String {
+pub fn explanation(floor: &FloorFigures) -> String {
     let duration = |value| units::or_missing(value, units::duration);
     format!(
         "The {NAME} (dashed) is a bare writer that makes the same bytes durable on the same \

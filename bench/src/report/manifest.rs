@@ -7,10 +7,10 @@ use super::{
     summary,
     target_view::TargetView,
 };
-use crate::{result::RunResult, scenario::effective_settings};
+use crate::{result::RunFigures, scenario::effective_settings};
 
 /// The manifest of one run; `number` is given where there are several.
-pub fn of(run: &RunResult, number: Option<usize>, views: &[TargetView<'_>]) -> Element {
+pub fn of(run: &RunFigures, number: Option<usize>, views: &[TargetView<'_>]) -> Element {
     let manifest = &run.manifest;
     let seed = manifest.seed.to_string();
     let mut facts = vec![("started", manifest.started_at.as_str()), ("seed", &seed)];

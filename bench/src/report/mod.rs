@@ -25,8 +25,10 @@ mod target_view;
 mod timeline;
 pub(crate) mod units;
 
-pub use csv::csv;
+pub use csv::render_csv;
 pub(crate) use floor::NAME as FLOOR_NAME;
-pub use page::html;
-pub use summary::summary;
+pub use page::render_html;
+pub use summary::render_summary;
 pub(crate) use target_view::TargetView;
+
+pub use crate::released::report::{csv, html, summary};

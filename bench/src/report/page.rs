@@ -5,13 +5,13 @@ use super::{
     chart::{self, Size, figure, half},
     faults, figures, floor, heat, manifest,
     markup::{Element, element},
-    percentiles,
+    percentiles::{self, Curve, Pick},
     points::{self, Series},
     repetitions, stages, summary,
     target_view::TargetView,
-    timeline, units,
+    timeline,
 };
-use crate::result::{KNEE_RULE, Latency, RunResult, TargetResult};
+use crate::result::{KNEE_RULE, RunFigures};
 
 const STYLE: &str = include_str!("style.css");
 
@@ -20,10 +20,10 @@ const NOTHING_FROM_OUTSIDE: &str = "default-src 'none'; style-src 'unsafe-inline
 
 /// One page about these runs. Those of one scenario stand side by side; each scenario has a part of
 /// its own.
-pub fn html(runs: &[RunResult]) -> String {
+pub fn render_html(runs: &[RunFigures]) -> String {
     let mut runs = runs.to_vec();
     runs.iter_mut().flat_map(|run| &mut run.targets).for_each(timeline::drop_partial_seconds);
-    let mut parts: Vec<Vec<&RunResult>> = Vec::new();
+    let mut parts: Vec<Vec<&RunFigures>> = Vec::new();
     for run in &runs {
         match parts.iter_mut().find(|part| part[0].scenario == run.scenario) {
             Some(part) => part.push(run),
@@ -50,7 +50,7 @@ pub fn html(runs: &[RunResult]) -> String {
 const LATENCY_NOTE: &str = "Latency is measured from each record's scheduled send time, so a stall \
     counts against every record that it delays (no coordinated omission). ";
 
-fn scenario(runs: &[&RunResult]) -> Element {
+fn scenario(runs: &[&RunFigures]) -> Element {
     let views = TargetView::all(runs);
     if views.iter().any(|it| it.target.point.is_some()) && !backlog::is_all(&views) {
         return sweep(runs);
@@ -74,7 +74,7 @@ fn scenario(runs: &[&RunResult]) -> Element {
         .child(measured(runs, &views))
 }
 
-fn sweep(runs: &[&RunResult]) -> Element {
+fn sweep(runs: &[&RunFigures]) -> Element {
     let series = Series::all(runs);
     let views: Vec<_> = series.iter().map(|it| it.view.clone()).collect();
     let knees = runs.iter().flat_map(|run| summary::knees(run));
@@ -133,19 +133,16 @@ fn section(title: &str, note: &str) -> Element {
     if note.is_empty() { section } else { section.child(element("p").text(note)) }
 }
 
-/// Where a target has a latency, if it has it.
-type Pick = for<'t> fn(&'t TargetResult) -> Option<&'t Latency>;
-
-fn distribution(runs: &[&RunResult], views: &[TargetView<'_>]) -> Option<Element> {
+fn distribution(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Option<Element> {
     if views.iter().all(|it| it.target.ack_latency_us.curve.is_empty()) {
         return None;
     }
     let ack: Pick = |it| Some(&it.ack_latency_us);
-    let floors = floor::as_targets(runs);
-    let curves: Vec<_> = views.iter().cloned().chain(floors.iter().map(floor::view)).collect();
+    let mut curves = Curve::all(views, ack);
+    curves.extend(floor::curves(runs));
     // Beside the wide one's lines there is room for their names.
-    let key = element("div").with("class", "narrow").child(p99s(&curves, ack));
-    let plot = figure(Some(key), |size| percentiles::plot(&curves, |it| ack(it.target), size));
+    let key = element("div").with("class", "narrow").child(percentiles::key(&curves));
+    let plot = figure(Some(key), |size| percentiles::plot(&curves, size));
     let explained = runs.iter().filter_map(|run| run.fsync_floor.as_ref());
     let explained = explained.map(|it| element("p").text(floor::explanation(it)));
     let mut pair = element("div").with("class", "pair");
@@ -162,14 +159,8 @@ fn distribution(runs: &[&RunResult], views: &[TargetView<'_>]) -> Option<Element
 }
 
 fn half_plot(title: &str, note: &str, views: &[TargetView<'_>], pick: Pick) -> Element {
-    let plot = percentiles::plot(views, |it| pick(it.target), Size::Narrow);
-    half(title, note, p99s(views, pick), plot)
-}
-
-/// The key of a plot, with the percentile that people ask for first.
-fn p99s(views: &[TargetView<'_>], pick: Pick) -> Element {
-    let said = |p99| format!("p99 {}", units::duration(p99));
-    chart::key(views, |it| pick(it.target)?.p99.map(said))
+    let curves = Curve::all(views, pick);
+    half(title, note, percentiles::key(&curves), percentiles::plot(&curves, Size::Narrow))
 }
 
 const DISTRIBUTION_NOTE: &str = "Each step to the right is ten times rarer. A dotted line means \
@@ -215,8 +206,9 @@ fn noise(views: &[TargetView<'_>]) -> Option<Element> {
     })
 }
 
-fn measured(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
+fn measured(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
     let several = runs.len() > 1;
-    let run = |(at, run): (usize, &&RunResult)| manifest::of(run, several.then_some(at + 1), views);
+    let run =
+        |(at, run): (usize, &&RunFigures)| manifest::of(run, several.then_some(at + 1), views);
     section("Test setup", "").children(runs.iter().enumerate().map(run))
 }

@@ -3,12 +3,12 @@
 
 use super::{
     axis::Axis,
-    chart::{Frame, LINE_PX, Size, label, line, trace},
+    chart::{Frame, LINE_PX, Size, label, legend, line, trace},
     markup::{Element, element},
-    target_view::TargetView,
+    target_view::{TargetView, wrapped},
     units,
 };
-use crate::result::{CurvePoint, Latency};
+use crate::result::{CurvePoint, Latency, TargetFigures};
 
 /// Percentiles with a mark, as they are called.
 const MARKS: [(f64, &str); 7] = [
@@ -28,38 +28,52 @@ const SUPPORT: f64 = 10.0;
 const NAME_LETTERS: usize = 24;
 const LETTER_PX: f64 = 8.5;
 
+/// Where a target has a latency, if it has it.
+pub type Pick = for<'t> fn(&'t TargetFigures) -> Option<&'t Latency>;
+
+/// A distribution with its name and colour.
+pub struct Curve<'r> {
+    pub name: String,
+    pub tint: &'static str,
+    pub is_valid: bool,
+    pub latency: &'r Latency,
+}
+
+impl<'r> Curve<'r> {
+    /// The curves that `pick` finds in `views`.
+    pub fn all(views: &[TargetView<'r>], pick: Pick) -> Vec<Self> {
+        let curve = |view: &TargetView<'r>| {
+            let (name, is_valid) = (view.name.clone(), view.invalid().is_none());
+            Some(Self { name, tint: view.tint, is_valid, latency: pick(view.target)? })
+        };
+        views.iter().filter_map(curve).collect()
+    }
+}
+
 /// A line of the plot.
-struct Curve<'e> {
-    view: &'e TargetView<'e>,
-    latency: &'e Latency,
+struct Placed<'e> {
+    curve: &'e Curve<'e>,
     /// In pixels, with whether enough records support the place.
     points: Vec<(f64, f64, bool)>,
 }
 
-/// Draws the distributions that `pick` finds; names stand beside the lines where there is room.
-pub fn plot<'e>(
-    views: &'e [TargetView<'e>],
-    pick: impl Fn(&'e TargetView<'e>) -> Option<&'e Latency>,
-    size: Size,
-) -> Element {
+/// Draws the distributions; names stand beside the lines if there is room.
+pub fn plot(curves: &[Curve<'_>], size: Size) -> Element {
     let is_wide = size == Size::Wide;
-    let lines = views.iter().flat_map(|it| it.name_lines(NAME_LETTERS));
+    let lines = curves.iter().flat_map(|it| wrapped(&it.name, NAME_LETTERS));
     let letters = lines.map(|line| line.chars().count()).max().unwrap_or(0);
     let names_px = (16.0 + letters as f64 * LETTER_PX).max(130.0);
-    let tall = (views.len() as f64 * name_height(views.iter()) + 42.0).max(400.0);
+    let tall = (curves.len() as f64 * name_height(curves.iter()) + 42.0).max(400.0);
     let (height, right) = if is_wide { (tall, names_px) } else { (280.0, 14.0) };
     let (width, left) = (size.width(), 58.0);
     let frame = Frame { width, height, left, right, top: 12.0, bottom: 30.0 };
-    let found: Vec<_> =
-        views.iter().filter_map(|it| pick(it).map(|latency| (it, latency))).collect();
-    let durations = found.iter().flat_map(|(_, it)| whole(it).map(|point| point.us));
+    let durations = curves.iter().flat_map(|it| whole(it.latency).map(|point| point.us));
     let up = Axis::log(durations, frame.upwards(), 22.0);
-    let most = found.iter().map(|(_, it)| it.count).max().unwrap_or(0);
+    let most = curves.iter().map(|it| it.latency.count).max().unwrap_or(0);
     let across = Rarity::new(most, frame.across());
-    let curves: Vec<Curve<'_>> = found
-        .into_iter()
-        .map(|(view, latency)| Curve { view, latency, points: place(latency, &across, &up) })
-        .collect();
+    let placed =
+        curves.iter().map(|it| Placed { curve: it, points: place(it.latency, &across, &up) });
+    let curves: Vec<Placed<'_>> = placed.collect();
     let drawing = frame
         .drawing("Latency by percentile")
         .child(frame.rows(&up, units::duration))
@@ -123,34 +137,36 @@ fn marks(frame: &Frame, across: &Rarity) -> Element {
 }
 
 /// The line, thin and dotted where it is the word of a few records.
-fn draw(curve: &Curve<'_>) -> [Element; 2] {
+fn draw(curve: &Placed<'_>) -> [Element; 2] {
     let reached = curve.points.iter().take_while(|(_, _, is_supported)| *is_supported).count();
     let (told, rest) = (&curve.points[..reached], &curve.points[reached.saturating_sub(1)..]);
     let draw = |class, points: &[(f64, f64, bool)]| {
         let line = trace(class, points.iter().map(|(x, y, _)| Some((*x, *y))));
-        element("g").with("class", curve.view.tint).child(line)
+        element("g").with("class", curve.curve.tint).child(line)
     };
     [draw("few", rest), draw("line", told)]
 }
 
 /// Each name with its maximum at the right edge, level with the end of its line, or as near to it
 /// as the others let it be.
-fn names(curves: &[Curve<'_>], frame: &Frame) -> Vec<Element> {
+fn names(curves: &[Placed<'_>], frame: &Frame) -> Vec<Element> {
     let (bottom, top) = frame.upwards();
-    let mut ends: Vec<_> =
-        curves.iter().filter_map(|it| it.points.last().map(|end| (it, end.0, end.1))).collect();
+    let mut ends: Vec<_> = curves
+        .iter()
+        .filter_map(|it| it.points.last().map(|end| (it.curve, end.0, end.1)))
+        .collect();
     ends.sort_by(|one, other| one.2.total_cmp(&other.2));
-    let height = name_height(curves.iter().map(|it| it.view));
+    let height = name_height(curves.iter().map(|it| it.curve));
     let room = (top + 4.0, bottom + LINE_PX - height);
     let places = spread(ends.iter().map(|it| it.2).collect(), room, height);
     let x = frame.across().1 + 16.0;
     let name = |((curve, end_x, end_y), y): ((&Curve<'_>, f64, f64), f64)| {
         let max = format!("max {}", units::or_missing(curve.latency.max, units::duration));
-        let said = if curve.view.invalid().is_some() { "invalid".to_owned() } else { max };
-        let lines = curve.view.name_lines(NAME_LETTERS);
+        let said = if curve.is_valid { max } else { "invalid".to_owned() };
+        let lines = wrapped(&curve.name, NAME_LETTERS);
         let text = |row: usize, text: &str| label(x, y + 4.0 + row as f64 * LINE_PX, "start", text);
         element("g")
-            .with("class", curve.view.tint)
+            .with("class", curve.tint)
             .child(line("leader", (end_x, end_y), (x - 4.0, y)))
             .children((0..).zip(&lines).map(|(row, it)| text(row, it).with("class", "name")))
             .child(text(lines.len(), &said))
@@ -159,8 +175,8 @@ fn names(curves: &[Curve<'_>], frame: &Frame) -> Vec<Element> {
 }
 
 /// The room for the longest of the names, with its maximum below it.
-fn name_height<'e>(views: impl Iterator<Item = &'e TargetView<'e>>) -> f64 {
-    let lines = views.map(|it| it.name_lines(NAME_LETTERS).len()).max().unwrap_or(1);
+fn name_height<'e>(curves: impl Iterator<Item = &'e Curve<'e>>) -> f64 {
+    let lines = curves.map(|it| wrapped(&it.name, NAME_LETTERS).len()).max().unwrap_or(1);
     (lines + 1) as f64 * LINE_PX + 4.0
 }
 
@@ -177,6 +193,15 @@ fn spread(mut places: Vec<f64>, (top, bottom): (f64, f64), gap: f64) -> Vec<f64>
         free = *place - gap;
     }
     places
+}
+
+/// The key of a plot, with the percentile that people ask for first.
+pub fn key(curves: &[Curve<'_>]) -> Element {
+    let entry = |it: &Curve<'_>| {
+        let name = format!("{}{}", it.name, if it.is_valid { "" } else { " (invalid)" });
+        Some((it.tint, name, format!("p99 {}", units::duration(it.latency.p99?))))
+    };
+    legend(curves.iter().filter_map(entry))
 }
 
 #[cfg(test)]

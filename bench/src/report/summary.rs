@@ -3,10 +3,10 @@
 use millrace_engine::text::escape_controls;
 
 use super::{backlog, faults, floor, target_view::TargetView, units};
-use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, Latency, RunResult};
+use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, Latency, RunFigures};
 
 /// The line, without its end; each point of a sweep, each fault and each worker's clock has one.
-pub fn summary(run: &RunResult) -> String {
+pub fn render_summary(run: &RunFigures) -> String {
     let mut lines = knees(run);
     if !lines.is_empty() {
         lines.push(KNEE_RULE.to_owned());
@@ -24,7 +24,7 @@ pub fn summary(run: &RunResult) -> String {
 }
 
 /// What a search found, a sentence for each target.
-pub fn knees(run: &RunResult) -> Vec<String> {
+pub fn knees(run: &RunFigures) -> Vec<String> {
     let Some(goal) = run.manifest.goal else { return Vec::new() };
     let sentence = |knee: &Knee| {
         let rate = knee.records_per_s.map(|rate| format!("up to {} records/s", units::whole(rate)));
@@ -44,14 +44,14 @@ pub fn knees(run: &RunResult) -> Vec<String> {
 }
 
 /// Each worker's clock, and how it stood.
-pub fn clocks(run: &RunResult) -> impl Iterator<Item = (String, String)> {
+pub fn clocks(run: &RunFigures) -> impl Iterator<Item = (String, String)> {
     run.manifest.clocks.iter().map(|clock| {
         let [offset, error] = [clock.offset_us, clock.error_us].map(units::duration);
         (format!("clock of {}", clock.worker), format!("offset {offset}, error at most {error}"))
     })
 }
 
-fn line(run: &RunResult) -> String {
+fn line(run: &RunFigures) -> String {
     let views = TargetView::all(&[run]);
     let floor =
         run.fsync_floor.as_ref().map(|it| floor::NAME.to_owned() + &figures(&it.latency_us));

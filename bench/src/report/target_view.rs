@@ -1,6 +1,6 @@
 //! A target with the name and colour that identify it throughout a report.
 
-use crate::result::{PRODUCT, RunResult, TargetResult};
+use crate::result::{PRODUCT, RunFigures, TargetFigures};
 
 /// Classes of the style sheet that carry the colours, which stay apart for colour-blind eyes.
 pub const TINTS: [&str; 6] = ["c0", "c1", "c2", "c3", "c4", "c5"];
@@ -13,20 +13,20 @@ pub struct TargetView<'r> {
     /// Class of its colour.
     pub tint: &'static str,
     /// The run it belongs to.
-    pub run: &'r RunResult,
+    pub run: &'r RunFigures,
     /// What it did.
-    pub target: &'r TargetResult,
+    pub target: &'r TargetFigures,
 }
 
 impl<'r> TargetView<'r> {
     /// All targets of these runs, in order.
-    pub fn all(runs: &[&'r RunResult]) -> Vec<Self> {
+    pub fn all(runs: &[&'r RunFigures]) -> Vec<Self> {
         let targets = || {
             let numbered = runs.iter().enumerate();
             numbered.flat_map(|(at, run)| run.targets.iter().map(move |it| (at + 1, *run, it)))
         };
         let tints = TINTS.into_iter().cycle();
-        let view = |((number, run, target), tint): ((usize, _, &'r TargetResult), _)| {
+        let view = |((number, run, target), tint): ((usize, _, &'r TargetFigures), _)| {
             let namesakes = targets().filter(|(_, _, other)| other.name == target.name).count();
             let name = match namesakes {
                 0 | 1 => target.name.clone(),
@@ -63,25 +63,14 @@ impl<'r> TargetView<'r> {
         self.target.broker.get(PRODUCT).map(String::as_str)
     }
 
-    /// Its name in lines of at most `letters`, broken after a separator if there is one.
+    /// Its name in lines of at most `letters`.
     pub fn name_lines(&self, letters: usize) -> Vec<String> {
-        let mut lines: Vec<String> = Vec::new();
-        for word in self.name.split_inclusive(['+', ',', ' ', '=', '.', ':']) {
-            for piece in word.chars().collect::<Vec<_>>().chunks(letters) {
-                match lines.last_mut() {
-                    Some(line) if line.chars().count() + piece.len() <= letters => {
-                        line.extend(piece)
-                    }
-                    _ => lines.push(piece.iter().collect()),
-                }
-            }
-        }
-        lines
+        wrapped(&self.name, letters)
     }
 }
 
 /// What an acknowledgement of `target` meant, without the number that stands for "never".
-pub fn durability(target: &TargetResult) -> String {
+pub fn durability(target: &TargetFigures) -> String {
     let never = format!("flush.messages={}", i64::MAX);
     match target.durability.split_once(&never) {
         Some((acks, _)) => format!("{acks}not flushed"),
@@ -89,20 +78,34 @@ pub fn durability(target: &TargetResult) -> String {
     }
 }
 
+/// `name` in lines of at most `letters`, broken after a separator if there is one.
+pub fn wrapped(name: &str, letters: usize) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for word in name.split_inclusive(['+', ',', ' ', '=', '.', ':']) {
+        for piece in word.chars().collect::<Vec<_>>().chunks(letters) {
+            match lines.last_mut() {
+                Some(line) if line.chars().count() + piece.len() <= letters => line.extend(piece),
+                _ => lines.push(piece.iter().collect()),
+            }
+        }
+    }
+    lines
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn run(names: &[&str]) -> RunResult {
-        let target = |name: &&str| TargetResult {
+    fn run(names: &[&str]) -> RunFigures {
+        let target = |name: &&str| TargetFigures {
             name: (*name).to_owned(),
             valid: true,
-            ..TargetResult::default()
+            ..TargetFigures::default()
         };
-        RunResult {
+        RunFigures {
             valid: true,
             targets: names.iter().map(target).collect(),
-            ..RunResult::default()
+            ..RunFigures::default()
         }
     }
 
@@ -119,7 +122,7 @@ mod tests {
         let mut run = run(&["millrace", "kafka"]);
         run.valid = false;
         run.targets[1].valid = false;
-        let bad = |run: &RunResult| -> Vec<bool> {
+        let bad = |run: &RunFigures| -> Vec<bool> {
             TargetView::all(&[run]).iter().map(|it| it.invalid().is_some()).collect()
         };
         assert_eq!(bad(&run), [false, true]);

@@ -1,4 +1,4 @@
-//! Second by second: what came through, and what it cost the host. Small drawings of one size, so
+//! SecondFigures by second: what came through, and what it cost the host. Small drawings of one size, so
 //! that the same moment stands in the same place in all of them.
 
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use super::{
     target_view::TargetView,
     units,
 };
-use crate::result::{BacklogFigure, Second, TargetResult, is_hand_back_name};
+use crate::result::{SecondFigures, TargetFigures};
 
 /// Points of a line that can still be told apart.
 const POINTS: usize = 320;
@@ -21,7 +21,7 @@ const POINTS: usize = 320;
 struct Panel<'p> {
     title: &'p str,
     note: &'static str,
-    value: &'p dyn Fn(&Second) -> Option<f64>,
+    value: &'p dyn Fn(&SecondFigures) -> Option<f64>,
     format: fn(f64) -> String,
 }
 
@@ -90,7 +90,7 @@ const PANELS: [Panel<'static>; 10] = [
 
 /// Removes the second after each load, in which only the last acknowledgements arrived. It would
 /// look like a collapse of throughput, and lower the mean.
-pub fn drop_partial_seconds(target: &mut TargetResult) {
+pub fn drop_partial_seconds(target: &mut TargetFigures) {
     let seconds = &target.seconds;
     let is_partial = |at: &usize| {
         let is_last = seconds.get(at + 1).is_none_or(|next| next.at_s == 0);
@@ -112,9 +112,8 @@ pub fn panels(views: &[TargetView<'_>]) -> Vec<Element> {
     };
     let seconds = views.iter().flat_map(|it| &it.target.seconds);
     let metrics: BTreeSet<&String> = seconds.flat_map(|it| it.metrics.keys()).collect();
-    let is_scraped = |name: &&String| !is_hand_back_name(name) && !BacklogFigure::is_key(name);
-    let scraped = metrics.into_iter().filter(is_scraped).map(|title| {
-        let value = &|it: &Second| it.metrics.get(title).copied();
+    let scraped = metrics.into_iter().map(|title| {
+        let value = &|it: &SecondFigures| it.metrics.get(title).copied();
         let format = |it| if it < 100.0 { units::number(it) } else { units::short(it) };
         draw(&Panel { title, note: "scraped from Prometheus", value, format }, views)
     });
@@ -165,11 +164,11 @@ fn mean_of(values: impl Iterator<Item = f64>) -> Option<f64> {
 
 /// The middle of each second with its value; of a long run, means of several seconds.
 pub fn points(
-    seconds: &[Second],
-    value: &dyn Fn(&Second) -> Option<f64>,
+    seconds: &[SecondFigures],
+    value: &dyn Fn(&SecondFigures) -> Option<f64>,
 ) -> Vec<(f64, Option<f64>)> {
     let merged = seconds.len().div_ceil(POINTS).max(1);
-    let point = |(at, run): (usize, &[Second])| {
+    let point = |(at, run): (usize, &[SecondFigures])| {
         let middle = (at * merged) as f64 + run.len() as f64 / 2.0;
         (middle, mean_of(run.iter().filter_map(value)))
     };
@@ -182,7 +181,7 @@ mod tests {
 
     #[test]
     fn a_figure_that_nobody_has_gets_no_drawing_and_a_gap_stays_one() {
-        let second = |cores| Second { broker_cpu_cores: cores, ..Second::default() };
+        let second = |cores| SecondFigures { broker_cpu_cores: cores, ..SecondFigures::default() };
         let seconds = [second(Some(1.0)), second(None), second(Some(3.0))];
         let points = points(&seconds, &|it| it.broker_cpu_cores);
         assert_eq!(points, [(0.5, Some(1.0)), (1.5, None), (2.5, Some(3.0))]);
@@ -201,7 +200,10 @@ mod tests {
 
     #[test]
     fn an_hour_is_drawn_as_means() {
-        let second = |at: u32| Second { acknowledged_records: u64::from(at), ..Second::default() };
+        let second = |at: u32| SecondFigures {
+            acknowledged_records: u64::from(at),
+            ..SecondFigures::default()
+        };
         let seconds: Vec<_> = (0..3_600).map(second).collect();
         let points = points(&seconds, &|it| Some(it.acknowledged_records as f64));
         assert_eq!((points.len(), points[0]), (300, (6.0, Some(5.5))));

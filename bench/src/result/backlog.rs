@@ -1,7 +1,6 @@
-//! The read of a backlog. Its figures are in [`Second::metrics`](super::Second::metrics), in the
-//! first second of each repetition.
+//! The read of a backlog.
 
-use super::TargetResult;
+use super::TargetFigures;
 use crate::spread::Spread;
 
 /// A figure of the read of a backlog.
@@ -39,19 +38,17 @@ impl BacklogFigure {
             Self::DiskBytes => "backlog_read_disk_bytes",
         }
     }
-
-    /// Whether this entry of a second's metrics is one of these figures.
-    pub(crate) fn is_key(name: &str) -> bool {
-        Self::ALL.iter().any(|it| it.key() == name)
-    }
 }
 
-impl TargetResult {
+/// The figures that are known of one read.
+pub(crate) type BacklogReading = Vec<(BacklogFigure, f64)>;
+
+impl TargetFigures {
     /// The value of `figure` in each repetition, in order; `None` if it was not measured there.
     #[must_use]
     pub fn backlog_reads(&self, figure: BacklogFigure) -> Vec<Option<f64>> {
-        let firsts = self.seconds.iter().filter(|second| second.at_s == 0);
-        firsts.map(|second| second.metrics.get(figure.key()).copied()).collect()
+        let value = |read: &BacklogReading| Some(read.iter().find(|it| it.0 == figure)?.1);
+        self.backlog.iter().map(value).collect()
     }
 
     /// The median of `figure` over the repetitions that have it.

@@ -2,10 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::TargetResult;
-
-/// How the name of a hand-back's gap ends, after `fault_N`.
-const HAND_BACK_SUFFIX: &str = "_hand_back_gap_length_us";
+use super::TargetFigures;
 
 /// What was done to a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,7 +35,8 @@ impl FaultKind {
 /// One fault on one node. A rolling restart has one for each node. Times are in seconds since the
 /// start of the load, including the warm-up.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct FaultResult {
+#[non_exhaustive]
+pub struct FaultFigures {
     /// The repetition in which it happened, from 1.
     pub repetition: u32,
     /// The entry of the scenario's `faults`.
@@ -62,26 +60,30 @@ pub struct FaultResult {
     pub longest_gap: Option<Gap>,
     /// What became of the records that were due around this fault.
     pub delivery: FaultDelivery,
+    /// The longest gap while leadership was handed back to the node, if a record waited.
+    #[serde(skip)]
+    pub(crate) hand_back: Option<HandBack>,
 }
 
-/// The name of the hand-back gap of the fault at index `at`, in the CSV and in
-/// [`Second::metrics`](super::Second::metrics).
+/// A time without acknowledgements while leadership was handed back.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct HandBack {
+    /// When it began, in seconds since the start of the load. A stored result has whole seconds.
+    pub from_s: f64,
+    pub length_us: f64,
+}
+
+/// The name of the hand-back gap of the fault at index `at`, in the CSV and in `result.json`.
 pub(crate) fn hand_back_name(at: usize) -> String {
-    format!("fault_{}{HAND_BACK_SUFFIX}", at + 1)
+    format!("fault_{}_hand_back_gap_length_us", at + 1)
 }
 
-/// Whether this entry of [`Second::metrics`](super::Second::metrics) is a hand-back gap.
-pub(crate) fn is_hand_back_name(name: &str) -> bool {
-    name.starts_with("fault_") && name.ends_with(HAND_BACK_SUFFIX)
-}
-
-impl TargetResult {
+impl TargetFigures {
     /// The longest time without acknowledgements, in microseconds, while leadership was handed
     /// back to the node of `faults[at]`. `None` if there was no hand-back or no record waited.
     #[must_use]
     pub fn hand_back_gap_us(&self, at: usize) -> Option<f64> {
-        let name = hand_back_name(at);
-        self.seconds.iter().find_map(|second| second.metrics.get(&name).copied())
+        Some(self.faults.get(at)?.hand_back?.length_us)
     }
 }
 

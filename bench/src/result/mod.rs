@@ -18,11 +18,16 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use backlog::BacklogFigure;
-pub use fault::{FaultDelivery, FaultKind, FaultResult, Gap};
-pub(crate) use fault::{hand_back_name, is_hand_back_name};
+pub(crate) use backlog::BacklogReading;
+pub use fault::{FaultDelivery, FaultFigures, FaultKind, Gap};
+pub(crate) use fault::{HandBack, hand_back_name};
 pub use latency::{CurvePoint, Latency, Stages};
 pub use plan::{Estimate, Goal, KNEE_RULE, Knee, Lineup, Point, WorkerClock};
-pub use series::{HeatMap, Second};
+pub use series::{HeatMap, SecondFigures};
+
+pub use crate::released::result::{
+    FaultResult, FsyncFloor, Repetition, RunResult, Second, TargetResult,
+};
 
 /// Version of this structure; a reader refuses a newer one.
 pub const VERSION: u32 = 1;
@@ -30,12 +35,13 @@ pub const VERSION: u32 = 1;
 /// What a note says where the figures are those of the load generator.
 pub const DRIVER_BOUND: &str = "the driver, not the broker";
 
-/// The entry of [`TargetResult::broker`] with the product and its version, if they are known.
+/// The entry of [`TargetFigures::broker`] with the product and its version, if they are known.
 pub const PRODUCT: &str = "product";
 
 /// Everything about one `millrace bench run`: `result.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct RunResult {
+#[non_exhaustive]
+pub struct RunFigures {
     /// [`VERSION`] of the program that wrote it.
     pub version: u32,
     /// Whether the figures count.
@@ -48,15 +54,15 @@ pub struct RunResult {
     pub manifest: Manifest,
     /// One for each broker or cluster, in the order of the command line; of a sweep or a search,
     /// one for each of them at each point.
-    pub targets: Vec<TargetResult>,
+    pub targets: Vec<TargetFigures>,
     /// What a search found, for each broker or cluster.
     #[serde(default)]
     pub knees: Vec<Knee>,
     /// What the disk alone needs for the same load, if that was asked for.
-    pub fsync_floor: Option<FsyncFloor>,
+    pub fsync_floor: Option<FloorFigures>,
 }
 
-impl RunResult {
+impl RunFigures {
     /// How many measured loads started although this host's disks were not idle.
     #[must_use]
     pub fn loads_on_a_busy_disk(&self) -> usize {
@@ -68,7 +74,8 @@ impl RunResult {
 
 /// A bare writer that makes the scenario's bytes durable on the scenario's schedule.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct FsyncFloor {
+#[non_exhaustive]
+pub struct FloorFigures {
     /// From the intended start of a record until it was durable, in microseconds.
     pub latency_us: Latency,
     /// The time of each write with its fdatasync. It counts commits, not records.
@@ -78,7 +85,7 @@ pub struct FsyncFloor {
     /// Type, device and options of the file system.
     pub file_system: Option<String>,
     /// The figures of each repetition. A record counts as acknowledged once it is durable.
-    pub repetitions: Vec<Repetition>,
+    pub repetitions: Vec<RepetitionFigures>,
 }
 
 /// What a reader needs to judge a result, and to run it again.
@@ -110,7 +117,8 @@ pub struct Manifest {
 
 /// What one target did; of several repetitions all records together, but where it says otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct TargetResult {
+#[non_exhaustive]
+pub struct TargetFigures {
     /// `millrace`, `kafka` or the address it was reached at, then the settings of its point.
     pub name: String,
     /// Whether the schedule was held and nothing was lost here.
@@ -152,7 +160,7 @@ pub struct TargetResult {
     /// What dominated, in plain words: linger, batch fill, flush, CPU, network.
     pub note: String,
     /// Each second of the run, warm-up included.
-    pub seconds: Vec<Second>,
+    pub seconds: Vec<SecondFigures>,
     /// Acknowledgement latency over time.
     pub ack_heat_map: HeatMap,
     /// p99 of each repetition in microseconds, in the order they ran: how far the target is
@@ -160,7 +168,7 @@ pub struct TargetResult {
     pub repetition_ack_p99_us: Vec<f64>,
     /// The figures of each repetition alone, in the same order.
     #[serde(default)]
-    pub repetitions: Vec<Repetition>,
+    pub repetitions: Vec<RepetitionFigures>,
     /// Those figures over five or more repetitions, by the same names.
     #[serde(default)]
     pub estimates: BTreeMap<String, Estimate>,
@@ -171,10 +179,13 @@ pub struct TargetResult {
     pub point: Option<Point>,
     /// The faults that were injected, in order, over all repetitions.
     #[serde(default)]
-    pub faults: Vec<FaultResult>,
+    pub faults: Vec<FaultFigures>,
+    /// The read of the backlog in each repetition; empty without a backlog.
+    #[serde(skip)]
+    pub(crate) backlog: Vec<BacklogReading>,
 }
 
-impl TargetResult {
+impl TargetFigures {
     /// The same as the point with these `settings`, if there are any. Nothing draws the curves of
     /// hundreds of points, and the logs have them.
     pub(crate) fn at_point(mut self, settings: &[String]) -> Self {
@@ -201,7 +212,8 @@ impl TargetResult {
 
 /// One repetition of a target's run: what tells a change from noise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Repetition {
+#[non_exhaustive]
+pub struct RepetitionFigures {
     /// Acknowledged records per second after the warm-up.
     pub throughput_records_per_s: f64,
     /// Median acknowledgement latency in microseconds.

@@ -5,7 +5,8 @@ use std::path::Path;
 use millrace_engine::text::{self, FileKind, escape_controls};
 use serde::Deserialize;
 
-use super::{RunResult, VERSION};
+use super::{RunFigures, VERSION};
+use crate::released::stored;
 
 /// What every version of the structure has.
 #[derive(Deserialize)]
@@ -13,14 +14,16 @@ struct Versioned {
     version: u32,
 }
 
-impl RunResult {
+impl RunFigures {
     /// The text of `result.json`, for people too; a figure that is no number is `null` there.
     ///
     /// # Panics
     /// Never: nothing of a result can fail to be written.
     #[must_use]
     pub fn to_json(&self) -> String {
-        let text = serde_json::to_string_pretty(self);
+        let mut figures = self.clone();
+        figures.targets.iter_mut().for_each(stored::encode);
+        let text = serde_json::to_string_pretty(&figures);
         text.expect("names and numbers can always be written") + "\n"
     }
 
@@ -48,7 +51,9 @@ impl RunResult {
                  {VERSION}; upgrade millrace"
             ));
         }
-        serde_json::from_str(text).map_err(described)
+        let mut figures: Self = serde_json::from_str(text).map_err(described)?;
+        figures.targets.iter_mut().for_each(stored::decode);
+        Ok(figures)
     }
 }
 
@@ -58,13 +63,13 @@ mod tests {
 
     #[test]
     fn a_result_comes_back_and_a_newer_one_is_refused_by_its_version() {
-        let mut result = RunResult { version: VERSION, ..RunResult::default() };
+        let mut result = RunFigures { version: VERSION, ..RunFigures::default() };
         let text = result.to_json();
-        assert_eq!(RunResult::from_json(&text).as_ref(), Ok(&result));
+        assert_eq!(RunFigures::from_json(&text).as_ref(), Ok(&result));
         result.version += 1;
         let newer = serde_json::json!({ "version": result.version, "figures": "elsewhere" });
-        let refusal = RunResult::from_json(&newer.to_string()).expect_err("it is newer");
+        let refusal = RunFigures::from_json(&newer.to_string()).expect_err("it is newer");
         assert!(refusal.starts_with("the result has format version"), "{refusal}");
-        assert!(RunResult::from_json("{}").is_err());
+        assert!(RunFigures::from_json("{}").is_err());
     }
 }

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{
-    CurvePoint, Estimate, FaultResult, FsyncFloor, Gap, Goal, HeatMap, Knee, Latency, Manifest,
-    Point, Repetition, RunResult, Second, Stages, TargetResult, WorkerClock,
+    CurvePoint, Estimate, FaultFigures, FloorFigures, Gap, Goal, HeatMap, Knee, Latency, Manifest,
+    Point, RepetitionFigures, RunFigures, SecondFigures, Stages, TargetFigures, WorkerClock,
 };
 
 const SCHEMA: &str = include_str!("../../../docs/bench-result.schema.json");
@@ -52,13 +52,13 @@ fn check(schema: &Value, root: &Value, value: &Value, path: &str) -> Result<(), 
     Ok(())
 }
 
-fn check_result(result: &RunResult) -> Result<(), String> {
+fn check_result(result: &RunFigures) -> Result<(), String> {
     let schema: Value = serde_json::from_str(SCHEMA).expect("the schema is JSON");
     check(&schema, &schema, &serde_json::to_value(result).expect("it is plain data"), "result")
 }
 
 /// A result with a value in every field.
-fn full() -> RunResult {
+fn full() -> RunFigures {
     let some = Some(1.5);
     let latency = Latency {
         mean: some,
@@ -80,7 +80,7 @@ fn full() -> RunResult {
         delivered_us: known.clone(),
     };
     let fsync_floor = Some(floor(&latency));
-    let target = TargetResult {
+    let target = TargetFigures {
         invalid_reason: Some("why".to_owned()),
         broker: [("a".to_owned(), "b".to_owned())].into(),
         ack_latency_us: latency.clone(),
@@ -99,8 +99,8 @@ fn full() -> RunResult {
         repetitions: vec![repetition()],
         estimates: [("a".to_owned(), Estimate::default())].into(),
         point: Some(Point::default()),
-        faults: vec![fault(), FaultResult::default()],
-        ..TargetResult::default()
+        faults: vec![fault(), FaultFigures::default()],
+        ..TargetFigures::default()
     };
     let manifest = Manifest {
         command: vec!["millrace".to_owned()],
@@ -112,31 +112,31 @@ fn full() -> RunResult {
     let invalid_reason = Some("why".to_owned());
     let knees = vec![Knee { searches_records_per_s: vec![some, None], ..Knee::default() }];
     let targets = vec![target];
-    RunResult { invalid_reason, manifest, knees, targets, fsync_floor, ..RunResult::default() }
+    RunFigures { invalid_reason, manifest, knees, targets, fsync_floor, ..RunFigures::default() }
 }
 
-fn floor(latency: &Latency) -> FsyncFloor {
-    FsyncFloor {
+fn floor(latency: &Latency) -> FloorFigures {
+    FloorFigures {
         latency_us: latency.clone(),
         file_system: Some("ext4".to_owned()),
-        repetitions: vec![repetition(), Repetition::default()],
-        ..FsyncFloor::default()
+        repetitions: vec![repetition(), RepetitionFigures::default()],
+        ..FloorFigures::default()
     }
 }
 
-fn fault() -> FaultResult {
-    FaultResult {
+fn fault() -> FaultFigures {
+    FaultFigures {
         was_controller: Some(true),
         ended_s: Some(1.5),
         recovered_s: Some(1.5),
         longest_gap: Some(Gap::default()),
-        ..FaultResult::default()
+        ..FaultFigures::default()
     }
 }
 
-fn second() -> Second {
+fn second() -> SecondFigures {
     let some = Some(1.5);
-    Second {
+    SecondFigures {
         ack_p50_us: some,
         ack_p99_us: some,
         ack_max_us: some,
@@ -149,13 +149,13 @@ fn second() -> Second {
         steal_cores: some,
         core_loads: vec![0.5],
         metrics: [("a".to_owned(), 1.5)].into(),
-        ..Second::default()
+        ..SecondFigures::default()
     }
 }
 
-fn repetition() -> Repetition {
+fn repetition() -> RepetitionFigures {
     let some = Some(1.5);
-    Repetition {
+    RepetitionFigures {
         ack_p50_us: some,
         ack_p99_us: some,
         ack_p99_9_us: some,
@@ -164,15 +164,15 @@ fn repetition() -> Repetition {
         valid: Some(true),
         disk_was_idle: Some(true),
         commits_per_s: some,
-        ..Repetition::default()
+        ..RepetitionFigures::default()
     }
 }
 
 #[test]
 fn the_schema_has_every_field_with_its_type() {
     check_result(&full()).expect("every field with a value");
-    let target = TargetResult::default();
-    check_result(&RunResult { targets: vec![target], ..RunResult::default() })
+    let target = TargetFigures::default();
+    check_result(&RunFigures { targets: vec![target], ..RunFigures::default() })
         .expect("every field that can be null is");
 }
 

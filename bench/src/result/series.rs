@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// One second of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Second {
+#[non_exhaustive]
+pub struct SecondFigures {
     /// Seconds since the start of the load, the warm-up included, when it began.
     pub at_s: u32,
     /// Whether it belongs to the warm-up, which no other figure includes.
@@ -42,9 +43,7 @@ pub struct Second {
     /// Share of the second in which each core of the host was not idle, from 0 to 1.
     #[serde(default)]
     pub core_loads: Vec<f64>,
-    /// What was scraped from a Prometheus endpoint at its end, by name. The gap of a hand-back is
-    /// here too, in the second in which it began: see [`super::TargetResult::hand_back_gap_us`].
-    /// So is the read of a backlog: see [`super::TargetResult::backlog_reads`].
+    /// What was scraped from a Prometheus endpoint at its end, by name.
     #[serde(default)]
     pub metrics: BTreeMap<String, f64>,
 }

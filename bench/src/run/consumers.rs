@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{driver::Arrival, layout::topic_of};
-use crate::{delivery::Received, latency::Distribution, recording::Moments, scenario::Scenario};
+use crate::{delivery::Received, latency::Distribution, recording::Moments, scenario::Workload};
 
 /// What one subscription got, or one of its readers.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -32,7 +32,7 @@ pub struct Read {
 
 impl Read {
     /// Notes a record; says whether it is sound and new.
-    pub fn take(&mut self, arrival: &Arrival, scenario: &Scenario) -> bool {
+    pub fn take(&mut self, arrival: &Arrival, scenario: &Workload) -> bool {
         let Arrival { topic, partition, stamp, key, bytes, readable, delivered } = *arrival;
         let is_sound = bytes == scenario.record_size_bytes
             && key == stamp.key(scenario.keys)
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn a_record_that_is_cut_or_has_another_key_or_topic_was_not_delivered() {
         let scenario =
-            Scenario { keys: 5, topics: 2, record_size_bytes: 99, ..Scenario::default() };
+            Workload { keys: 5, topics: 2, record_size_bytes: 99, ..Workload::default() };
         let delivered = Duration::from_secs(9);
         let stamp = Stamp { producer: 0, sequence: 7, due: delivered };
         let mut read = Read::default();

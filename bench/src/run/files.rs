@@ -12,40 +12,45 @@ use super::{measurement::Measurement, summary};
 use crate::{
     latency::{Distribution, Interval, write_log},
     report,
-    result::{RunResult, TargetResult},
-    scenario::Scenario,
+    result::{RunFigures, TargetFigures},
+    scenario::Workload,
 };
 
 /// What a run found.
 #[derive(Debug)]
-pub struct Findings {
+pub struct Recorded {
     /// The figures.
-    pub result: RunResult,
-    logs: Vec<Log>,
+    pub result: RunFigures,
+    pub(crate) logs: Vec<Log>,
 }
 
 /// One kind of latency of one target, an interval for each load.
 #[derive(Debug)]
-struct Log {
+pub(crate) struct Log {
     name: String,
     started: SystemTime,
     intervals: Vec<(Duration, Duration, Distribution)>,
 }
 
-impl Findings {
-    pub(super) fn new(result: RunResult) -> Self {
+impl Recorded {
+    pub(super) fn new(result: RunFigures) -> Self {
         Self { result, logs: Vec::new() }
     }
 
     /// Adds the figures of a target, and the logs of its `loads`.
-    pub(super) fn add(&mut self, target: TargetResult, scenario: &Scenario, loads: &[Measurement]) {
+    pub(super) fn add(
+        &mut self,
+        target: TargetFigures,
+        scenario: &Workload,
+        loads: &[Measurement],
+    ) {
         self.invalidate(&target);
         self.logs.extend(Log::of(&target.name, scenario, loads));
         self.result.targets.push(target);
     }
 
     /// Makes all invalid if `target` is; the first reason stays.
-    pub(super) fn invalidate(&mut self, target: &TargetResult) {
+    pub(super) fn invalidate(&mut self, target: &TargetFigures) {
         if let Some(reason) = &target.invalid_reason {
             self.result.valid = false;
             self.result.invalid_reason.get_or_insert_with(|| format!("{}: {reason}", target.name));
@@ -58,27 +63,28 @@ impl Findings {
     /// # Errors
     /// When a file cannot be written.
     pub fn write(&self, out: &Path) -> io::Result<()> {
-        fs::create_dir_all(out)?;
-        let alone = std::slice::from_ref(&self.result);
-        fs::write(out.join("result.json"), self.result.to_json())?;
-        fs::write(out.join("result.csv"), report::csv(alone))?;
-        fs::write(out.join("report.html"), report::html(alone))?;
-        for log in &self.logs {
-            let mut file = BufWriter::new(File::create(out.join(&log.name))?);
-            let intervals: Vec<Interval<'_>> = log
-                .intervals
-                .iter()
-                .map(|(from, length, latencies)| Interval {
-                    from: *from,
-                    length: *length,
-                    latencies,
-                })
-                .collect();
-            write_log(&mut file, log.started, &intervals)?;
-            file.flush()?;
-        }
-        Ok(())
+        write_files(&self.result, &self.logs, out)
     }
+}
+
+/// Writes the files of a result to the folder `out`.
+pub(crate) fn write_files(result: &RunFigures, logs: &[Log], out: &Path) -> io::Result<()> {
+    fs::create_dir_all(out)?;
+    let alone = std::slice::from_ref(result);
+    fs::write(out.join("result.json"), result.to_json())?;
+    fs::write(out.join("result.csv"), report::render_csv(alone))?;
+    fs::write(out.join("report.html"), report::render_html(alone))?;
+    for log in logs {
+        let mut file = BufWriter::new(File::create(out.join(&log.name))?);
+        let intervals: Vec<Interval<'_>> = log
+            .intervals
+            .iter()
+            .map(|(from, length, latencies)| Interval { from: *from, length: *length, latencies })
+            .collect();
+        write_log(&mut file, log.started, &intervals)?;
+        file.flush()?;
+    }
+    Ok(())
 }
 
 /// Takes one distribution out of a measurement, if it has it.
@@ -86,7 +92,7 @@ type Pick = fn(&Measurement) -> Option<Distribution>;
 
 impl Log {
     /// The logs of a target.
-    fn of(target: &str, scenario: &Scenario, loads: &[Measurement]) -> Vec<Self> {
+    fn of(target: &str, scenario: &Workload, loads: &[Measurement]) -> Vec<Self> {
         let Some((started, first)) = loads.first().and_then(|load| load.started) else {
             return Vec::new();
         };

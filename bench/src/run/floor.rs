@@ -35,8 +35,8 @@ use crate::{
     latency::Distribution,
     payload::new_run,
     random::Random,
-    result::{FsyncFloor, Repetition},
-    scenario::{Mode, Scenario},
+    result::{FloorFigures, RepetitionFigures},
+    scenario::{Mode, Workload},
     settings::first_broken,
 };
 
@@ -92,7 +92,7 @@ impl FloorWriter {
     ///
     /// # Errors
     /// If the scenario has no single schedule, or the file cannot be written.
-    pub fn new(directory: &Path, scenario: &Scenario) -> Result<Self> {
+    pub fn create(directory: &Path, scenario: &Workload) -> Result<Self> {
         first_broken(&[
             (scenario.mode == Mode::Paced, "--fsync-floor needs a schedule; use --mode paced"),
             (scenario.vary.is_empty(), "--fsync-floor needs a single load, not a sweep"),
@@ -113,7 +113,7 @@ impl FloorWriter {
     /// Measures one repetition, while `client_sets` send the same load to the sink.
     pub(super) fn measure(
         &mut self,
-        scenario: &Scenario,
+        scenario: &Workload,
         client_sets: &mut [Box<dyn ClientSet>],
         disk_was_idle: Option<bool>,
         told: Told<'_>,
@@ -153,13 +153,13 @@ impl FloorWriter {
     }
 
     /// The figures of all repetitions of `scenario` so far.
-    pub(super) fn result(&self, scenario: &Scenario) -> FsyncFloor {
+    pub(super) fn result(&self, scenario: &Workload) -> FloorFigures {
         let (mut latency, mut commits) = (Distribution::new(), Distribution::new());
         for turn in &self.turns {
             latency.add(&turn.latency);
             commits.add(&turn.commits);
         }
-        FsyncFloor {
+        FloorFigures {
             latency_us: latency.published(),
             commit_us: commits.published(),
             direct: self.file.is_direct,
@@ -175,15 +175,15 @@ fn failure(directory: &Path, error: &io::Error) -> ClientError {
 }
 
 impl Turn {
-    fn repetition(&self, scenario: &Scenario) -> Repetition {
+    fn repetition(&self, scenario: &Workload) -> RepetitionFigures {
         let measured = self.last.max(scenario.end()) - scenario.warmup();
-        Repetition {
+        RepetitionFigures {
             throughput_records_per_s: self.latency.count() as f64 / measured.as_secs_f64(),
             ack_p50_us: self.latency.beyond_us(2),
             ack_p99_us: self.latency.beyond_us(100),
             ack_p99_9_us: self.latency.beyond_us(1_000),
             disk_was_idle: self.disk_was_idle,
-            ..Repetition::default()
+            ..RepetitionFigures::default()
         }
     }
 }
@@ -197,7 +197,7 @@ trait Device {
 }
 
 /// Commits the records of `arrivals` in an open loop: each commit takes all that are due.
-fn follow(arrivals: &Arrivals, scenario: &Scenario, device: &mut impl Device) -> io::Result<Turn> {
+fn follow(arrivals: &Arrivals, scenario: &Workload, device: &mut impl Device) -> io::Result<Turn> {
     let all = Arrivals { producers: 1, ..arrivals.clone() };
     let mut schedule = all.of_producer(0).peekable();
     let (mut turn, mut group) = (Turn::default(), Vec::new());

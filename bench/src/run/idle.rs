@@ -16,7 +16,7 @@ use millrace_net::client::error::Result;
 use super::measurement::{Measurement, TEMPORARY_TOPIC, interrupted};
 use crate::{
     accounting::DiskActivity,
-    scenario::{Mode, Scenario},
+    scenario::{Mode, Workload},
     target::Target,
 };
 
@@ -69,7 +69,7 @@ pub struct Disks {
 
 impl Disks {
     /// Asks the `targets` on this host for their log directories. `floor` is the fsync floor's.
-    pub fn of(targets: &[Target], scenario: &Scenario, floor: Option<PathBuf>) -> Result<Self> {
+    pub fn of(targets: &[Target], scenario: &Workload, floor: Option<PathBuf>) -> Result<Self> {
         let mut are_used = floor.is_some();
         let mut directories = Vec::from_iter(floor);
         for target in targets.iter().filter(|target| target.is_local()) {
@@ -81,14 +81,14 @@ impl Disks {
 
     /// Waits before a load of `scenario`, for as long as `go_on` agrees. Returns whether the disks
     /// became idle, or `None` if nothing that is measured uses them.
-    pub fn wait(&self, scenario: &Scenario, go_on: &dyn Fn() -> bool) -> Result<Option<bool>> {
+    pub fn wait(&self, scenario: &Workload, go_on: &dyn Fn() -> bool) -> Result<Option<bool>> {
         let mut host = ThisHost { disks: self, began: Instant::now(), syncing: None, go_on };
         let limit = limit(scenario).max(self.last_limit);
         self.are_used.then(|| wait(&mut host, limit)).transpose()
     }
 
     /// Notes what a load of `scenario` leaves behind.
-    pub fn note(&mut self, scenario: &Scenario, load: &Measurement) {
+    pub fn note(&mut self, scenario: &Workload, load: &Measurement) {
         self.deleted.clone_from(&load.deleted);
         self.last_limit = limit(scenario);
     }
@@ -111,7 +111,7 @@ impl Disks {
 }
 
 /// How long idle disks are waited for, before and after a load of `scenario`.
-fn limit(scenario: &Scenario) -> Duration {
+fn limit(scenario: &Workload) -> Duration {
     if scenario.mode == Mode::Saturate {
         return WAIT_MAX;
     }

@@ -16,14 +16,14 @@ use crate::{
     arrivals::Arrivals,
     payload::{Stamp, new_run},
     recording::Partition,
-    scenario::{Driver, Scenario},
+    scenario::{Driver, Workload},
 };
 
 /// One load on one target.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Job {
     /// The load.
-    pub scenario: Scenario,
+    pub scenario: Workload,
     /// When its records are due.
     pub arrivals: Arrivals,
     /// Addresses to ask first.
@@ -51,7 +51,7 @@ impl SetPosition {
 
 impl Job {
     /// With a number of its own; fails when the scenario's trace cannot be read.
-    pub fn new(scenario: &Scenario, servers: &str, topics: Vec<TopicPart>) -> Result<Self> {
+    pub fn new(scenario: &Workload, servers: &str, topics: Vec<TopicPart>) -> Result<Self> {
         Ok(Self {
             scenario: scenario.clone(),
             arrivals: scenario.schedule()?,
@@ -63,7 +63,7 @@ impl Job {
 
     /// The same for a load with one topic, which is read from `starts` on.
     pub fn on_topic(
-        scenario: &Scenario,
+        scenario: &Workload,
         servers: &str,
         name: &str,
         starts: Vec<(i32, i64)>,

@@ -5,12 +5,12 @@
 
 use millrace_net::client::error::Result;
 
-use super::{Findings, Runner, order, summary, verdict};
+use super::{Recorded, Runner, order, summary, verdict};
 use crate::{
     arrivals::Pattern,
     latency::{BEYOND_MIN, microseconds},
-    result::{Goal, Knee, TargetResult},
-    scenario::{Mode, Scenario},
+    result::{Goal, Knee, TargetFigures},
+    scenario::{Mode, Workload},
     settings::first_broken,
     spread::Spread,
 };
@@ -18,30 +18,33 @@ use crate::{
 /// The search ends when a rate that fails is at most this many times one that holds.
 const CLOSE: f64 = 1.05;
 
-/// Begins the note of a load that does not meet the goal.
-const FAILS: &str = "fails";
-
 impl Runner<'_> {
     /// Searches the knee of each target as often as `goal` says, from the rate of `scenario` on.
     ///
     /// # Errors
-    /// As [`Runner::run`], and as [`check_knee`].
-    pub fn knee(&mut self, scenario: &Scenario, goal: Goal) -> Result<Findings> {
-        check_knee(scenario, goal)?;
+    /// As [`Runner::execute`], and as [`check_search`].
+    pub fn search_knee(&mut self, scenario: &Workload, goal: Goal) -> Result<Recorded> {
+        check_search(scenario, goal)?;
         let mut found = self.begin(scenario, None)?;
         let mut rates = vec![Vec::new(); self.targets.len()];
+        // What was wrong with the last load of each target that failed, just above its knee.
+        let mut limits = vec![String::new(); self.targets.len()];
         for at in order(self.targets.len(), goal.searches) {
-            let holds =
-                |rate| self.probe(&Scenario { rate, ..scenario.clone() }, at, goal, &mut found);
+            let holds = |rate| {
+                let miss =
+                    self.probe(&Workload { rate, ..scenario.clone() }, at, goal, &mut found)?;
+                Ok(miss.map(|cause| limits[at] = cause).is_none())
+            };
             rates[at].push(search(scenario.rate, least_rate(scenario, goal), holds)?);
         }
         found.result.manifest.goal = Some(goal);
-        for (target, searches_records_per_s) in self.targets.iter().zip(rates) {
+        for ((target, searches_records_per_s), limit) in self.targets.iter().zip(rates).zip(limits)
+        {
             let spread = Spread::of(searches_records_per_s.iter().map(|it| it.unwrap_or(0.0)));
             let records_per_s = Some(spread.median).filter(|rate| *rate > 0.0);
             let spread_percent =
                 records_per_s.filter(|_| goal.searches > 1).map(|_| spread.percent());
-            let (name, limit) = (target.name.clone(), limit(&found.result.targets, &target.name));
+            let name = target.name.clone();
             found.result.knees.push(Knee {
                 name,
                 limit,
@@ -53,15 +56,14 @@ impl Runner<'_> {
         Ok(self.end(found))
     }
 
-    /// Whether one load meets the goal. One that overtaxes a broker is what is looked for; one of
-    /// which a record is lost or refused makes all invalid.
+    /// Why one load misses the goal, if it does. A lost or refused record makes the run invalid.
     fn probe(
         &mut self,
-        scenario: &Scenario,
+        scenario: &Workload,
         at: usize,
         goal: Goal,
-        found: &mut Findings,
-    ) -> Result<bool> {
+        found: &mut Recorded,
+    ) -> Result<Option<String>> {
         let loads = [self.measure(scenario, at)?];
         let result = summary::target(&self.targets[at].name, scenario, &loads);
         let latency_us = microseconds(loads[0].acks.times.ack.at(goal.percentile / 100.0));
@@ -70,27 +72,19 @@ impl Runner<'_> {
         if fate.delivery.lost + fate.lost_in_warmup > 0 || loads[0].handed.refused.is_some() {
             found.invalidate(&result);
         }
-        let note = format!("{}: {}", if holds { "holds" } else { FAILS }, result.note);
+        let miss = (!holds).then(|| result.invalid_reason.as_ref().unwrap_or(&result.note).clone());
+        let note = format!("{}: {}", if holds { "holds" } else { "fails" }, result.note);
         let settings = [format!("rate={}", scenario.rate)];
-        found.result.targets.push(TargetResult { note, ..result }.at_point(&settings));
-        Ok(holds)
+        found.result.targets.push(TargetFigures { note, ..result }.at_point(&settings));
+        Ok(miss)
     }
-}
-
-/// What was wrong with the last load of `target` that failed, which is one just above its knee.
-fn limit(probes: &[TargetResult], target: &str) -> String {
-    let own = probes.iter().filter(|it| it.point.as_ref().is_some_and(|it| it.target == target));
-    let mut reasons = own.filter_map(|it| {
-        it.invalid_reason.as_deref().or_else(|| it.note.strip_prefix(FAILS)?.strip_prefix(": "))
-    });
-    reasons.next_back().unwrap_or_default().to_owned()
 }
 
 /// Checks that `scenario` has a rate to vary, and enough records for the percentile of `goal`.
 ///
 /// # Errors
 /// With the flag to change.
-pub fn check_knee(scenario: &Scenario, goal: Goal) -> Result<()> {
+pub fn check_search(scenario: &Workload, goal: Goal) -> Result<()> {
     scenario.validate()?;
     let has_rate = scenario.mode == Mode::Paced && scenario.arrivals != Pattern::Trace;
     let rules = [
@@ -118,7 +112,7 @@ pub fn check_knee(scenario: &Scenario, goal: Goal) -> Result<()> {
     first_broken(&rules)
 }
 
-fn least_rate(scenario: &Scenario, goal: Goal) -> f64 {
+fn least_rate(scenario: &Workload, goal: Goal) -> f64 {
     (BEYOND_MIN as f64 * 100.0 / (100.0 - goal.percentile)).round() / scenario.duration_s as f64
 }
 

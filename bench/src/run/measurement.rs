@@ -35,7 +35,7 @@ use crate::{
     broker,
     payload::new_run,
     recording::Acknowledgements,
-    scenario::Scenario,
+    scenario::Workload,
     security,
     target::{Nodes, Target},
     topic::Topic,
@@ -98,7 +98,7 @@ pub type Told<'t> = &'t mut dyn FnMut(Duration, u64) -> bool;
 /// When the target cannot be reached or refuses the topic, or a worker fails. What else goes wrong
 /// is in what returns.
 pub fn measure(
-    scenario: &Scenario,
+    scenario: &Workload,
     target: &Target,
     client_sets: &mut [Box<dyn ClientSet>],
     told: Told<'_>,
@@ -148,7 +148,7 @@ pub fn interrupted() -> ClientError {
 
 /// Names the flag to use, because the factor often comes from a file that was written for a larger
 /// cluster. A topic that is kept may exist already, so the broker decides about it.
-fn check_replication(scenario: &Scenario, admin: &mut Admin) -> Result<()> {
+fn check_replication(scenario: &Workload, admin: &mut Admin) -> Result<()> {
     let factor = usize::try_from(scenario.replication_factor).unwrap_or(0);
     if factor <= 1 || !scenario.topic.is_empty() {
         return Ok(());
@@ -163,7 +163,7 @@ fn check_replication(scenario: &Scenario, admin: &mut Admin) -> Result<()> {
     )))
 }
 
-fn wanted(scenario: &Scenario, prefix: &str, number: u32) -> Result<NewTopic> {
+fn wanted(scenario: &Workload, prefix: &str, number: u32) -> Result<NewTopic> {
     let name = if scenario.topics == 1 { prefix.to_owned() } else { format!("{prefix}-{number}") };
     Ok(NewTopic {
         partitions: scenario.partitions,
@@ -266,7 +266,7 @@ fn watch_with_faults(
 
 /// Takes a sample at each full second, and one when the last record and the last fault are over.
 fn watch(
-    scenario: &Scenario,
+    scenario: &Workload,
     client_sets: &mut [Box<dyn ClientSet>],
     (clock, sample): (Clock, Sampler<'_>),
     is_injecting: &dyn Fn() -> bool,

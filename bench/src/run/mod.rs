@@ -32,22 +32,24 @@ use std::{
 };
 
 use client_set::{ClientSet, Local};
-pub use files::Findings;
+pub use files::Recorded;
+pub(crate) use files::{Log, write_files};
 pub use floor::FloorWriter;
 use idle::Disks;
-pub use knee::check_knee;
+pub use knee::check_search;
 use measurement::Measurement;
 use millrace_net::client::error::{ClientError, Result};
 use sustain::Measured;
 use worker::Remote;
 pub use worker::{serve, serve_secured};
 
+pub use crate::released::run::{Findings, check_knee};
 use crate::{
     accounting::host,
     calendar,
     report::{FLOOR_NAME, units},
-    result::{Lineup, Manifest, RunResult, VERSION},
-    scenario::{Driver, Mode, Scenario},
+    result::{Lineup, Manifest, RunFigures, VERSION},
+    scenario::{Driver, Mode, Workload},
     target::Target,
 };
 
@@ -119,7 +121,7 @@ impl<'r> Runner<'r> {
         Ok(Self { lineup, targets, client_sets, on_progress, planned: None, disks, floor: None })
     }
 
-    /// Makes `floor` take a turn in each repetition of [`Runner::run`]. Its sink is on loopback,
+    /// Makes `floor` take a turn in each repetition of [`Runner::execute`]. Its sink is on loopback,
     /// so workers on other hosts cannot take part.
     #[must_use]
     pub fn with_fsync_floor(self, floor: Option<FloorWriter>) -> Self {
@@ -137,7 +139,7 @@ impl<'r> Runner<'r> {
     /// When the scenario contradicts itself, a target cannot be reached or refuses the topic, a
     /// driver or a worker fails, or the progress callback wants no more. Behind the first point of
     /// a sweep that makes the result invalid instead, so that what was measured is kept.
-    pub fn run(&mut self, scenario: &Scenario) -> Result<Findings> {
+    pub fn execute(&mut self, scenario: &Workload) -> Result<Recorded> {
         let points = scenario.points()?;
         let each: Duration = points.iter().map(|(_, it)| it.end() * it.repetitions).sum();
         let is_known = points.iter().all(|(_, it)| it.mode != Mode::Sustainable);
@@ -163,7 +165,7 @@ impl<'r> Runner<'r> {
     }
 
     /// The loads of each target; the one at `first`, counted in a circle, begins.
-    fn repeat(&mut self, scenario: &Scenario, first: usize) -> Result<Vec<Measured>> {
+    fn repeat(&mut self, scenario: &Workload, first: usize) -> Result<Vec<Measured>> {
         let targets = self.targets;
         if scenario.mode == Mode::Sustainable {
             let search = |(at, target): (usize, &Target)| {
@@ -186,8 +188,8 @@ impl<'r> Runner<'r> {
 
     /// Loads that count for nothing: short ones, so that no disk fills, and of all points in turn,
     /// so that a JVM has seen each kind.
-    fn preheat(&mut self, points: &[(Vec<String>, Scenario)]) -> Result<()> {
-        let short = |(_, point): &(_, Scenario)| Scenario {
+    fn preheat(&mut self, points: &[(Vec<String>, Workload)]) -> Result<()> {
+        let short = |(_, point): &(_, Workload)| Workload {
             mode: match point.mode {
                 Mode::Sustainable => Mode::Paced,
                 // The rate of a backlog may be far above what the broker accepts.
@@ -213,7 +215,7 @@ impl<'r> Runner<'r> {
     }
 
     /// Preheats the targets; returns a result with nothing but its manifest.
-    fn begin(&mut self, scenario: &Scenario, planned: Option<Duration>) -> Result<Findings> {
+    fn begin(&mut self, scenario: &Workload, planned: Option<Duration>) -> Result<Recorded> {
         let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         self.planned = planned;
         if scenario.is_secured() && self.targets.iter().any(|target| target.nodes().is_ok()) {
@@ -235,11 +237,11 @@ impl<'r> Runner<'r> {
             lineup: self.lineup.clone(),
             ..Manifest::default()
         };
-        let (scenario, rest) = (scenario.name.clone(), RunResult::default());
-        Ok(Findings::new(RunResult { version: VERSION, valid: true, scenario, manifest, ..rest }))
+        let (scenario, rest) = (scenario.name.clone(), RunFigures::default());
+        Ok(Recorded::new(RunFigures { version: VERSION, valid: true, scenario, manifest, ..rest }))
     }
 
-    fn measure(&mut self, scenario: &Scenario, at: usize) -> Result<Measurement> {
+    fn measure(&mut self, scenario: &Workload, at: usize) -> Result<Measurement> {
         let target = &self.targets[at];
         let mut told = self.begin_turn(&target.name, scenario);
         let disk_was_idle = self.disks.wait(scenario, &|| told(Duration::ZERO, 0))?;
@@ -248,7 +250,7 @@ impl<'r> Runner<'r> {
         Ok(Measurement { disk_was_idle, ..load })
     }
 
-    fn measure_floor(&mut self, scenario: &Scenario) -> Result<()> {
+    fn measure_floor(&mut self, scenario: &Workload) -> Result<()> {
         let mut told = self.begin_turn(FLOOR_NAME, scenario);
         let disk_was_idle = self.disks.wait(scenario, &|| told(Duration::ZERO, 0))?;
         let floor = self.floor.as_mut().expect("it has a turn");
@@ -259,7 +261,7 @@ impl<'r> Runner<'r> {
     fn begin_turn(
         &mut self,
         target: &'r str,
-        scenario: &Scenario,
+        scenario: &Workload,
     ) -> impl Fn(Duration, u64) -> bool + use<'r> {
         let (end, on_progress) = (scenario.end(), self.on_progress);
         self.planned = self.planned.map(|planned| planned.saturating_sub(end));
@@ -267,7 +269,7 @@ impl<'r> Runner<'r> {
         move |at, records_per_s| on_progress(&Progress { target, at, end, later, records_per_s })
     }
 
-    fn end(&self, mut found: Findings) -> Findings {
+    fn end(&self, mut found: Recorded) -> Recorded {
         found.result.manifest.clocks =
             self.client_sets.iter().filter_map(|client_set| client_set.clock()).collect();
         found.result.hide_secrets();

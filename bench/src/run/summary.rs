@@ -15,9 +15,10 @@ use crate::{
     latency::{Distribution, microseconds},
     recording::Times,
     result::{
-        Delivery, HeatMap, Latency, Repetition, Second, Stages, TargetResult, hand_back_name,
+        BacklogReading, Delivery, HeatMap, Latency, RepetitionFigures, SecondFigures, Stages,
+        TargetFigures,
     },
-    scenario::{Driver, Mode, Scenario},
+    scenario::{Driver, Mode, Workload},
 };
 
 /// Bytes of a record's key, where it has one.
@@ -27,7 +28,7 @@ const KEY_BYTES: usize = 8;
 const SPENT_MIN: Duration = Duration::from_millis(500);
 
 /// The figures of the target `name`, from its loads in the order in which they ran.
-pub fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> TargetResult {
+pub fn target(name: &str, scenario: &Workload, loads: &[Measurement]) -> TargetFigures {
     let fates: Vec<DeliveryCheck> = loads.iter().map(verdict::fate).collect();
     let invalid_reason = reason(scenario, loads, &fates);
     let times = loads.iter().fold(Times::default(), |mut all, load| {
@@ -45,7 +46,7 @@ pub fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> TargetR
         (stages.sealed_us, stages.sent_us) = (None, None);
     }
     let resident = loads.iter().flat_map(|load| &load.samples).filter_map(|sample| sample.broker);
-    let result = TargetResult {
+    let result = TargetFigures {
         name: name.to_owned(),
         valid: invalid_reason.is_none(),
         invalid_reason,
@@ -73,22 +74,23 @@ pub fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> TargetR
         repetitions: loads.iter().map(|load| repetition(scenario, load)).collect(),
         client: loads.first().map(|load| client(scenario, load)).unwrap_or_default(),
         faults: (1..).zip(loads).flat_map(|(at, it)| faults::results(it, scenario, at)).collect(),
-        ..TargetResult::default()
+        backlog: backlog(loads, scenario),
+        ..TargetFigures::default()
     };
     let note = loads.first().map(|load| note(&result, load, scenario)).unwrap_or_default();
-    TargetResult { note, estimates: estimates(&result, scenario.seed), ..result }
+    TargetFigures { note, estimates: estimates(&result, scenario.seed), ..result }
 }
 
-fn client(scenario: &Scenario, load: &Measurement) -> BTreeMap<String, String> {
+fn client(scenario: &Workload, load: &Measurement) -> BTreeMap<String, String> {
     let mut facts = producer_settings(scenario).unwrap_or_default();
     facts.insert("driver".to_owned(), load.client.clone());
     facts
 }
 
 /// The figures of one load alone.
-fn repetition(scenario: &Scenario, load: &Measurement) -> Repetition {
+fn repetition(scenario: &Workload, load: &Measurement) -> RepetitionFigures {
     let (ack, alone) = (&load.acks.times.ack, std::slice::from_ref(load));
-    Repetition {
+    RepetitionFigures {
         throughput_records_per_s: throughput(alone, scenario),
         ack_p50_us: ack.beyond_us(2),
         ack_p99_us: ack.beyond_us(100),
@@ -102,14 +104,14 @@ fn repetition(scenario: &Scenario, load: &Measurement) -> Repetition {
 }
 
 /// Why the figures do not count; of several loads the first that does not.
-fn reason(scenario: &Scenario, loads: &[Measurement], fates: &[DeliveryCheck]) -> Option<String> {
+fn reason(scenario: &Workload, loads: &[Measurement], fates: &[DeliveryCheck]) -> Option<String> {
     let reasons =
         loads.iter().zip(fates).map(|(load, fate)| verdict::invalid(load, fate, scenario));
     let (number, reason) = (1..).zip(reasons).find_map(|(number, it)| Some((number, it?)))?;
     Some(if loads.len() > 1 { format!("repetition {number}: {reason}") } else { reason })
 }
 
-fn durability(scenario: &Scenario, load: &Measurement) -> String {
+fn durability(scenario: &Workload, load: &Measurement) -> String {
     match scenario.acks.as_str() {
         "0" => "acks=0: nobody acknowledges, a record counts once it is sent".to_owned(),
         acks => format!("acks={acks}, {}", load.topic.durability()),
@@ -118,7 +120,7 @@ fn durability(scenario: &Scenario, load: &Measurement) -> String {
 
 /// Records acknowledged behind the warm-up. At saturation a full buffer of them was due in it, and
 /// to leave those out would make a broker look the slower the slower it is.
-fn worked(loads: &[Measurement], scenario: &Scenario) -> u64 {
+fn worked(loads: &[Measurement], scenario: &Workload) -> u64 {
     let seconds = loads.iter().flat_map(|load| (0..).zip(&load.acks.seconds));
     match scenario.mode {
         Mode::Paced | Mode::Sustainable => {
@@ -132,11 +134,11 @@ fn worked(loads: &[Measurement], scenario: &Scenario) -> u64 {
 
 /// Records per second from the end of the warm-up to that of the load, or the last
 /// acknowledgement if that is later.
-fn throughput(loads: &[Measurement], scenario: &Scenario) -> f64 {
+fn throughput(loads: &[Measurement], scenario: &Workload) -> f64 {
     per_second(worked(loads, scenario), loads, scenario)
 }
 
-fn commits_per_s(loads: &[Measurement], scenario: &Scenario) -> Option<f64> {
+fn commits_per_s(loads: &[Measurement], scenario: &Workload) -> Option<f64> {
     commits(loads).map(|commits| per_second(commits.count(), loads, scenario))
 }
 
@@ -149,7 +151,7 @@ fn commits(loads: &[Measurement]) -> Option<Distribution> {
     })
 }
 
-fn per_second(count: u64, loads: &[Measurement], scenario: &Scenario) -> f64 {
+fn per_second(count: u64, loads: &[Measurement], scenario: &Workload) -> f64 {
     let measured = loads.iter().map(|load| load.acks.last.max(scenario.end()) - scenario.warmup());
     let seconds = measured.sum::<Duration>().as_secs_f64();
     if seconds > 0.0 { count as f64 / seconds } else { 0.0 }
@@ -191,7 +193,7 @@ fn sum(left: Delivery, right: Delivery) -> Delivery {
 /// CPU time behind the warm-up for each record; none where one load does not tell.
 fn cpu_us(
     loads: &[Measurement],
-    scenario: &Scenario,
+    scenario: &Workload,
     of: impl Fn(&Spent) -> Option<Duration>,
 ) -> Option<f64> {
     let warmup = usize::try_from(scenario.warmup_s).ok()?;
@@ -205,28 +207,23 @@ fn cpu_us(
 }
 
 /// Each second of each load, one load after the other; each begins anew with 0.
-fn over_time(loads: &[Measurement], scenario: &Scenario) -> Vec<Second> {
-    let (mut all, mut fault_indexes) = (Vec::new(), 0..);
+fn over_time(loads: &[Measurement], scenario: &Workload) -> Vec<SecondFigures> {
+    let mut all = Vec::new();
     for load in loads {
-        let start = all.len();
-        all.extend((0..).zip(0..length_s(load)).map(|(at_s, second)| Second {
+        all.extend((0..).zip(0..length_s(load)).map(|(at_s, second)| SecondFigures {
             at_s,
             warm_up: u64::from(at_s) < scenario.warmup_s,
             ..of_second(load, second)
         }));
-        if let (Some(backlog), Some(first)) = (&load.backlog, all.get_mut(start)) {
-            let figures = backlog.figures(&load.read, scenario.record_size_bytes);
-            first.metrics.extend(figures.into_iter().map(|(it, value)| (it.key().into(), value)));
-        }
-        for (gap, at) in faults::hand_back_gaps(load).zip(&mut fault_indexes) {
-            let Some(gap) = gap else { continue };
-            let began = all[start..].iter_mut().rfind(|it| f64::from(it.at_s) <= gap.from_s);
-            if let Some(second) = began {
-                second.metrics.insert(hand_back_name(at), gap.length_us);
-            }
-        }
     }
     all
+}
+
+/// The read of each load's backlog.
+fn backlog(loads: &[Measurement], scenario: &Workload) -> Vec<BacklogReading> {
+    let reading =
+        |it: &Measurement| Some(it.backlog?.figures(&it.read, scenario.record_size_bytes));
+    loads.iter().filter_map(reading).collect()
 }
 
 /// Seconds from the start to the last acknowledgement.
@@ -234,14 +231,14 @@ fn length_s(load: &Measurement) -> usize {
     load.handed.due.len().max(load.acks.seconds.len())
 }
 
-fn of_second(load: &Measurement, second: usize) -> Second {
+fn of_second(load: &Measurement, second: usize) -> SecondFigures {
     let acks = load.acks.seconds.get(second);
     let spent = load.samples.get(second).zip(load.samples.get(second + 1));
     let spent = spent.map(|(from, to)| to.since(from)).filter(|spent| spent.time >= SPENT_MIN);
     let spent = spent.unwrap_or_default();
     let cores = |cpu: Option<Duration>| Some(cpu?.as_secs_f64() / spent.time.as_secs_f64());
     let usage = load.samples.get(second).and_then(|sample| sample.broker);
-    Second {
+    SecondFigures {
         due_records: load.handed.due.get(second).copied().unwrap_or(0),
         acknowledged_records: acks.map_or(0, |acks| acks.acknowledged),
         ack_p50_us: acks.and_then(|acks| acks.latencies.beyond_us(2)),
@@ -258,7 +255,7 @@ fn of_second(load: &Measurement, second: usize) -> Second {
         network_received_bytes: spent.network_received_bytes,
         core_loads: spent.core_loads,
         metrics: load.metrics.get(second).cloned().unwrap_or_default(),
-        ..Second::default()
+        ..SecondFigures::default()
     }
 }
 

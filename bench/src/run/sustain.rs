@@ -10,8 +10,8 @@ use millrace_net::client::error::{ClientError, Kind, Result};
 use super::{knee::search, measurement::Measurement, summary, verdict};
 use crate::{
     report::units,
-    result::TargetResult,
-    scenario::{Mode, Scenario},
+    result::TargetFigures,
+    scenario::{Mode, Workload},
 };
 
 /// The longest warm-up and measurement of a load of the search, in seconds.
@@ -29,21 +29,21 @@ const ATTEMPTS: usize = 3;
 const STEP_DOWN: f64 = 0.8;
 
 /// Runs one load.
-pub type Measure<'m> = &'m mut dyn FnMut(&Scenario) -> Result<Measurement>;
+pub type Measure<'m> = &'m mut dyn FnMut(&Workload) -> Result<Measurement>;
 
 /// The loads that count for one target, with the scenario as it was run.
 pub struct Measured {
     /// The figures.
-    pub result: TargetResult,
+    pub result: TargetFigures,
     /// The load, at a fixed rate if the rate was searched.
-    pub scenario: Scenario,
+    pub scenario: Workload,
     /// One for each repetition.
     pub loads: Vec<Measurement>,
 }
 
 impl Measured {
     /// Summarizes the `loads` of the target `name`.
-    pub fn new(name: &str, scenario: Scenario, loads: Vec<Measurement>) -> Self {
+    pub fn new(name: &str, scenario: Workload, loads: Vec<Measurement>) -> Self {
         Self { result: summary::target(name, &scenario, &loads), scenario, loads }
     }
 
@@ -75,14 +75,14 @@ impl Measured {
 }
 
 /// Searches from the rate of `scenario` on, and measures the target `name` at the rate found.
-pub fn sustained(name: &str, scenario: &Scenario, measure: Measure<'_>) -> Result<Measured> {
-    let mut run = |scenario: Scenario| {
+pub fn sustained(name: &str, scenario: &Workload, measure: Measure<'_>) -> Result<Measured> {
+    let mut run = |scenario: Workload| {
         let loads = (0..scenario.repetitions).map(|_| measure(&scenario));
         let loads = loads.collect::<Result<_>>()?;
         Ok::<_, ClientError>(Measured::new(name, scenario, loads))
     };
-    let paced = Scenario { mode: Mode::Paced, ..scenario.clone() };
-    let short = Scenario {
+    let paced = Workload { mode: Mode::Paced, ..scenario.clone() };
+    let short = Workload {
         warmup_s: scenario.warmup_s.min(PROBE_WARMUP_S),
         duration_s: scenario.duration_s.min(PROBE_DURATION_S),
         repetitions: 1,
@@ -90,7 +90,7 @@ pub fn sustained(name: &str, scenario: &Scenario, measure: Measure<'_>) -> Resul
     };
     let mut last: Option<Measured> = None;
     let found = search(scenario.rate, LEAST_RATE.min(scenario.rate), |rate| {
-        let probe = last.insert(run(Scenario { rate, ..short.clone() })?);
+        let probe = last.insert(run(Workload { rate, ..short.clone() })?);
         if probe.has_lost_records() {
             return Err(ClientError::new(Kind::Closed, "the search ended at a lost record"));
         }
@@ -102,17 +102,17 @@ pub fn sustained(name: &str, scenario: &Scenario, measure: Measure<'_>) -> Resul
         (found, _) => found?.unwrap_or(scenario.rate),
     };
     for _ in 1..ATTEMPTS {
-        let full = run(Scenario { rate, ..paced.clone() })?;
+        let full = run(Workload { rate, ..paced.clone() })?;
         if full.is_sustained() || full.has_lost_records() {
             return Ok(full.judged());
         }
         rate = (rate * STEP_DOWN).ceil();
     }
-    Ok(run(Scenario { rate, ..paced })?.judged())
+    Ok(run(Workload { rate, ..paced })?.judged())
 }
 
 /// Whether records queued up, in front of the broker or of a consumer.
-fn has_backlog(load: &Measurement, scenario: &Scenario) -> bool {
+fn has_backlog(load: &Measurement, scenario: &Workload) -> bool {
     let round_trips = load.round_trip.unwrap_or_default() * 2;
     let limit = Duration::from_millis(scenario.linger_ms) + round_trips + BACKLOG_DELAY;
     let mut latencies = load.read.iter().map(|read| &read.latency).chain([&load.acks.times.ack]);
@@ -148,8 +148,8 @@ mod tests {
         Measurement { read: vec![read], ..load }
     }
 
-    fn search_with(fault: impl Fn(&Scenario) -> Fault) -> Measured {
-        let scenario = Scenario { mode: Mode::Sustainable, repetitions: 2, ..Scenario::default() };
+    fn search_with(fault: impl Fn(&Workload) -> Fault) -> Measured {
+        let scenario = Workload { mode: Mode::Sustainable, repetitions: 2, ..Workload::default() };
         sustained("t", &scenario, &mut |it| Ok(load(fault(it)))).expect("no load fails")
     }
 
@@ -157,7 +157,7 @@ mod tests {
     fn the_full_measurement_runs_just_below_the_rate_that_builds_a_backlog() {
         for slow in [Fault::SlowBroker, Fault::SlowConsumer] {
             let found = search_with(|it| if it.rate > 7_000.0 { slow } else { Fault::Nothing });
-            let Scenario { mode, rate, duration_s, .. } = found.scenario;
+            let Workload { mode, rate, duration_s, .. } = found.scenario;
             assert_eq!((mode, duration_s, found.loads.len()), (Mode::Paced, 30, 2));
             assert!(found.result.valid && (6_660.0..=7_000.0).contains(&rate), "{rate}");
         }

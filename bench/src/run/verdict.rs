@@ -3,7 +3,7 @@
 use crate::{
     arrivals::{LATE_AFTER, LATE_SHARE_MAX},
     result::Delivery,
-    scenario::{Mode, Scenario},
+    scenario::{Mode, Workload},
 };
 
 use super::{faults, measurement::Measurement, note::was_blocked};
@@ -37,7 +37,7 @@ pub fn fate(load: &Measurement) -> DeliveryCheck {
 }
 
 /// Why the figures of a load do not count, or `None` when they do.
-pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Scenario) -> Option<String> {
+pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Workload) -> Option<String> {
     let (handed, acks) = (&load.handed, &load.acks);
     if load.faults.failure.is_some() {
         return load.faults.failure.clone();
@@ -73,7 +73,7 @@ pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Scenario) ->
 }
 
 /// Why the schedule was not held, or `None` when it was.
-fn behind_schedule(load: &Measurement, scenario: &Scenario) -> Option<String> {
+fn behind_schedule(load: &Measurement, scenario: &Workload) -> Option<String> {
     let handed = &load.handed;
     let (excused, excused_late) = faults::excused(load, scenario);
     let late = handed.late.saturating_sub(excused_late);

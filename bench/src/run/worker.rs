@@ -248,7 +248,7 @@ mod tests {
     use millrace_net::sink::{self, SinkOptions};
 
     use super::*;
-    use crate::{run::measurement::load, scenario::Scenario};
+    use crate::{run::measurement::load, scenario::Workload};
 
     const HOUR_NS: i64 = 3_600_000_000_000;
 
@@ -269,7 +269,7 @@ mod tests {
             0,
             SinkOptions { partitions: 1, keeps_records: true, ..SinkOptions::default() },
         );
-        let scenario = Scenario { warmup_s: 0, duration_s: 1, ..Scenario::default() };
+        let scenario = Workload { warmup_s: 0, duration_s: 1, ..Workload::default() };
         let job = Job::on_topic(&scenario, &sink.expect("a port").to_string(), "t", vec![(0, 0)]);
         let mut client_sets = [HOUR_NS, -HOUR_NS].map(|ahead_ns| {
             Box::new(worker(ahead_ns, "right").expect("greeted")) as Box<dyn ClientSet>

@@ -4,7 +4,7 @@ use clap::{Arg, ArgMatches};
 use millrace_net::client::error::Result;
 use serde::{Deserializer, Serializer};
 
-use super::{Driver, Mode, Pattern, Scenario};
+use super::{Driver, Mode, Pattern, Workload};
 use crate::{
     quantity::{self, Parsed, field},
     settings::first_broken,
@@ -19,18 +19,18 @@ const FLAG: &str = "backlog";
 const SET_BY_FLAG: [&str; 5] = ["rate", "mode", "arrivals", "warmup_s", "consumer_delay_s"];
 
 /// Reads a consumer delay: a time, or `end`.
-pub(super) fn parse_delay(text: &str) -> Parsed<u64> {
+pub(crate) fn parse_delay(text: &str) -> Parsed<u64> {
     if text.trim() == END {
         return Ok(END_S);
     }
     quantity::seconds(text).map_err(|expected| format!("{expected}, or {END}"))
 }
 
-pub(super) fn read_delay<'de, D: Deserializer<'de>>(from: D) -> std::result::Result<u64, D::Error> {
+pub(crate) fn read_delay<'de, D: Deserializer<'de>>(from: D) -> std::result::Result<u64, D::Error> {
     field::read(from, parse_delay)
 }
 
-pub(super) fn write_delay<S: Serializer>(
+pub(crate) fn write_delay<S: Serializer>(
     seconds: &u64,
     to: S,
 ) -> std::result::Result<S::Ok, S::Error> {
@@ -53,7 +53,7 @@ pub(super) fn flag() -> Arg {
         )
 }
 
-impl Scenario {
+impl Workload {
     /// Whether the consumers start after the producers have finished.
     pub(crate) fn has_backlog(&self) -> bool {
         self.consumer_delay_s == END_S

@@ -9,7 +9,7 @@ use millrace_net::client::{
     transaction::TransactionConfig,
 };
 
-use super::{Driver, Durability, Mode, Pattern, Scenario};
+use super::{Driver, Durability, Mode, Pattern, Workload};
 use crate::{
     payload, queue,
     settings::{first_broken, setting},
@@ -31,7 +31,7 @@ const RECORD_OVERHEAD: f64 = 32.0;
 /// `client.id` of the load.
 const CLIENT_ID: &str = "millrace-bench";
 
-impl Scenario {
+impl Workload {
     /// Checks how the fields relate.
     ///
     /// # Errors

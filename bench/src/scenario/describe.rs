@@ -4,9 +4,9 @@ use std::fmt;
 
 use clap::ValueEnum;
 
-use super::{Mode, Pattern, Scenario};
+use super::{Mode, Pattern, Workload};
 
-impl fmt::Display for Scenario {
+impl fmt::Display for Workload {
     /// What is put on a broker, in one line for people.
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.describe_backlog() {
@@ -50,7 +50,7 @@ fn counted(count: u32, noun: &str) -> String {
 /// The lines of a scenario's TOML that have an effect on its load, or all of them if the scenario
 /// is not one that this version can run.
 pub(crate) fn effective_settings(toml: &str) -> String {
-    let Ok(scenario) = Scenario::parse("", toml) else { return toml.to_owned() };
+    let Ok(scenario) = Workload::parse("", toml) else { return toml.to_owned() };
     let Ok(points) = scenario.points() else { return toml.to_owned() };
     let has_effect = |line: &&str| match line.split_once(" = ") {
         Some((_, "[]" | "\"\"")) => false,
@@ -61,7 +61,7 @@ pub(crate) fn effective_settings(toml: &str) -> String {
     toml.lines().filter(has_effect).collect::<Vec<_>>().join("\n")
 }
 
-impl Scenario {
+impl Workload {
     /// How many records are sent, and for how long.
     fn write_schedule(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let size = self.record_size_bytes;

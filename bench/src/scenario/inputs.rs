@@ -8,8 +8,8 @@ use millrace_net::client::{
     security::SecuritySettings,
 };
 
-use super::{Overrides, Pattern, Scenario, driver_file, library, openmessaging, yaml::Document};
-use crate::arrivals::read_trace;
+use super::{Overrides, Pattern, Workload, driver_file, library, openmessaging, yaml::Document};
+use crate::{arrivals::read_trace, released::scenario::ScenarioView};
 
 /// The number of keys for a scenario that has faults and no keys.
 const KEYS_FOR_FAULTS: u64 = 10_000;
@@ -17,7 +17,8 @@ const KEYS_FOR_FAULTS: u64 = 10_000;
 /// A scenario with what else its files say.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Inputs {
-    scenario: Scenario,
+    scenario: Workload,
+    pub(crate) view: ScenarioView,
     bootstrap_servers: Option<String>,
     notices: Vec<String>,
 }
@@ -64,8 +65,8 @@ impl Inputs {
                 "{words}: give at most one scenario or workload and one driver file"
             )));
         }
-        let with_flags = |mut scenario: Scenario| {
-            let applied = flags.map_or(Ok(()), |flags| flags.apply(&mut scenario));
+        let with_flags = |mut scenario: Workload| {
+            let applied = flags.map_or(Ok(()), |flags| flags.apply_to(&mut scenario));
             applied.map(|()| scenario).map_err(|error| ClientError::invalid(error.to_string()))
         };
         let mut scenario = scenarios.pop().unwrap_or_default();
@@ -86,12 +87,12 @@ impl Inputs {
             ));
         }
         notices.extend(check_trace(&scenario)?);
-        Ok(Self { scenario, bootstrap_servers, notices })
+        Ok(Self { view: ScenarioView::of(&scenario), scenario, bootstrap_servers, notices })
     }
 
     /// The load.
     #[must_use]
-    pub fn scenario(&self) -> &Scenario {
+    pub fn workload(&self) -> &Workload {
         &self.scenario
     }
 
@@ -108,12 +109,12 @@ impl Inputs {
     }
 }
 
-fn built_in_or_toml(word: &str) -> Result<Scenario> {
+fn built_in_or_toml(word: &str) -> Result<Workload> {
     if let Some(text) = library::text(word) {
-        return Scenario::parse(word, text);
+        return Workload::parse(word, text);
     }
     let text = read(word, FileKind::Toml)?;
-    let scenario = Scenario::parse(word, &text)?;
+    let scenario = Workload::parse(word, &text)?;
     if text.parse::<toml::Table>().is_ok_and(|table| table.is_empty()) {
         let file = escape_controls(word);
         return Err(ClientError::invalid(format!("{file}: the file has no settings")));
@@ -136,7 +137,7 @@ fn read(word: &str, kind: FileKind) -> Result<String> {
 }
 
 /// Reads the trace before a broker is started. Returns a notice if the run ends before the trace.
-fn check_trace(scenario: &Scenario) -> Result<Option<String>> {
+fn check_trace(scenario: &Workload) -> Result<Option<String>> {
     // A pipe can be read only once.
     if scenario.arrivals != Pattern::Trace || !Path::new(&scenario.trace).is_file() {
         return Ok(None);

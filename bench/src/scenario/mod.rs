@@ -4,7 +4,7 @@
 //! the command line at once, so that neither can do what the other cannot. Knows no broker. A field
 //! that contradicts another is one line of error before anything is sent.
 
-mod backlog;
+pub(crate) mod backlog;
 mod check;
 mod describe;
 mod driver_file;
@@ -28,9 +28,10 @@ pub use library::names;
 use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
 pub use overrides::Overrides;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 pub use sweep::Design;
 
+pub use crate::released::scenario::Scenario;
 use crate::{
     arrivals::{Arrivals, Pattern, Shape, read_trace},
     quantity::{self, field},
@@ -105,7 +106,8 @@ impl Pacer {
 /// A load, in every detail. The flags override the scenario's own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, Args)]
 #[serde(default, deny_unknown_fields)]
-pub struct Scenario {
+#[non_exhaustive]
+pub struct Workload {
     /// Name, for reports.
     #[arg(skip)]
     pub name: String,
@@ -240,7 +242,7 @@ pub struct Scenario {
     pub design: Design,
 }
 
-impl Default for Scenario {
+impl Default for Workload {
     fn default() -> Self {
         Self {
             name: "custom".to_owned(),
@@ -285,14 +287,14 @@ impl Default for Scenario {
     }
 }
 
-impl Scenario {
+impl Workload {
     /// The scenario of this name, or in this file: TOML, or a workload of the OpenMessaging
     /// Benchmark if its name ends in `.yaml`. [`Inputs`] also has the notices about the file.
     ///
     /// # Errors
     /// When there is none, or with the line that says nothing known.
     pub fn find(word: &str) -> Result<Self> {
-        Ok(Inputs::read(&[word], None)?.scenario().clone())
+        Ok(Inputs::read(&[word], None)?.workload().clone())
     }
 
     /// Reads a scenario file; `origin` is its name, for errors.
@@ -300,15 +302,10 @@ impl Scenario {
     /// # Errors
     /// With the line that says nothing known.
     pub fn parse(origin: &str, text: &str) -> Result<Self> {
-        toml::from_str(text).map_err(|error| {
-            let at = error.span().map_or(0, |span| span.start);
-            let line = 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
-            let cause = secrets::hidden(error.message());
-            ClientError::invalid(escape_controls(&format!("{origin}:{line}: {cause}")))
-        })
+        parse_toml(origin, text)
     }
 
-    /// Every field, as a file that [`Scenario::parse`] reads.
+    /// Every field, as a file that [`Workload::parse`] reads.
     #[must_use]
     pub fn to_toml(&self) -> String {
         toml::to_string(self).expect("numbers, words and lists of words are TOML")
@@ -343,6 +340,16 @@ impl Scenario {
         };
         Ok(Arrivals { end: self.end(), producers: self.producers, shape })
     }
+}
+
+/// Reads a scenario file; `origin` is its name, for errors.
+pub(crate) fn parse_toml<T: DeserializeOwned>(origin: &str, text: &str) -> Result<T> {
+    toml::from_str(text).map_err(|error| {
+        let at = error.span().map_or(0, |span| span.start);
+        let line = 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
+        let cause = secrets::hidden(error.message());
+        ClientError::invalid(escape_controls(&format!("{origin}:{line}: {cause}")))
+    })
 }
 
 #[cfg(test)]

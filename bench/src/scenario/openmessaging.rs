@@ -7,7 +7,7 @@ use millrace_engine::config::nearest;
 use millrace_net::client::error::{ClientError, Result};
 
 use super::{
-    Mode, Scenario,
+    Mode, Workload,
     yaml::{Document, Entry},
 };
 use crate::{
@@ -48,15 +48,15 @@ const LOAD_KEYS: [&str; 11] = [
 const UNSUPPORTED_ENDINGS: [&str; 2] = ["distribution", "list"];
 
 /// A workload as its file gives it: `producers` and `consumers` of the scenario are per topic.
-struct Workload {
-    scenario: Scenario,
+struct WorkloadFile {
+    scenario: Workload,
     backlog_gib: u64,
 }
 
 /// The scenario that a workload file asks for. Adds to `notices` what the user should know.
-pub(super) fn scenario(file: &Document, notices: &mut Vec<String>) -> Result<Scenario> {
-    let scenario = Scenario { warmup_s: 60, ..Scenario::default() };
-    let mut workload = Workload { scenario, backlog_gib: 0 };
+pub(super) fn scenario(file: &Document, notices: &mut Vec<String>) -> Result<Workload> {
+    let scenario = Workload { warmup_s: 60, ..Workload::default() };
+    let mut workload = WorkloadFile { scenario, backlog_gib: 0 };
     let mut ignored = Vec::new();
     for entry in file.entries() {
         if !workload.take(entry).map_err(|cause| file.error(entry, cause))? {
@@ -87,7 +87,7 @@ pub(super) fn scenario(file: &Document, notices: &mut Vec<String>) -> Result<Sce
     Ok(workload.scenario)
 }
 
-impl Workload {
+impl WorkloadFile {
     /// Sets one field. Returns false if the key sets none.
     fn take(&mut self, entry: &Entry) -> Parsed<bool> {
         let scenario = &mut self.scenario;
@@ -123,7 +123,7 @@ impl Workload {
 
     /// Turns clients per topic into totals. Returns a notice if topics have to share clients.
     fn count_clients(&mut self) -> Option<String> {
-        let Scenario { topics, partitions, producers, consumers, subscriptions, .. } =
+        let Workload { topics, partitions, producers, consumers, subscriptions, .. } =
             &mut self.scenario;
         if *subscriptions == 0 {
             (*subscriptions, *consumers) = (1, 0);

@@ -2,7 +2,7 @@
 
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 
-use super::{Scenario, backlog};
+use super::{Workload, backlog};
 
 /// The flags of a command line that are fields of a scenario.
 #[derive(Clone, Debug)]
@@ -15,8 +15,8 @@ impl Overrides {
     ///
     /// # Errors
     /// Never: the values were checked when the command line was read.
-    pub fn apply(&self, scenario: &mut Scenario) -> Result<(), Error> {
-        let lists = |scenario: &mut Scenario| {
+    pub fn apply_to(&self, scenario: &mut Workload) -> Result<(), Error> {
+        let lists = |scenario: &mut Workload| {
             [
                 std::mem::take(&mut scenario.topic_config),
                 std::mem::take(&mut scenario.producer_property),
@@ -42,7 +42,7 @@ impl Overrides {
 impl Args for Overrides {
     fn augment_args(command: Command) -> Command {
         // For an update no flag is required and none has a default.
-        Scenario::augment_args_for_update(command).arg(backlog::flag())
+        Workload::augment_args_for_update(command).arg(backlog::flag())
     }
 
     fn augment_args_for_update(command: Command) -> Command {

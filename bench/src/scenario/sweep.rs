@@ -7,7 +7,7 @@ use millrace_net::client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
-use super::Scenario;
+use super::Workload;
 use crate::settings::setting;
 
 /// Most points of a grid that is run, and of one that pairs are picked from.
@@ -28,7 +28,7 @@ pub enum Design {
     Pairwise,
 }
 
-impl Scenario {
+impl Workload {
     /// Each point with its settings, as `name=value`; without `vary`, the scenario itself.
     ///
     /// # Errors
@@ -106,7 +106,7 @@ fn point(
     mut fields: Table,
     factors: &[Factor<'_>],
     row: &[usize],
-) -> Result<(Vec<String>, Scenario)> {
+) -> Result<(Vec<String>, Workload)> {
     let mut settings = Vec::new();
     for (factor, at) in factors.iter().zip(row) {
         let text = factor.values[*at].trim();
@@ -114,7 +114,7 @@ fn point(
         fields.insert(factor.field.clone(), number.unwrap_or_else(|| text.into()));
         settings.push(format!("{}={text}", factor.name));
     }
-    let read = fields.try_into::<Scenario>().map_err(|it| ClientError::invalid(it.message()));
+    let read = fields.try_into::<Workload>().map_err(|it| ClientError::invalid(it.message()));
     match read.and_then(|scenario| scenario.validate().map(|()| scenario)) {
         Ok(scenario) => Ok((settings, scenario)),
         Err(error) if settings.is_empty() => Err(error),
@@ -156,8 +156,8 @@ fn pairs(row: &[usize]) -> impl Iterator<Item = [usize; 4]> {
 mod tests {
     use super::*;
 
-    fn points(vary: &[&str]) -> Result<Vec<(Vec<String>, Scenario)>> {
-        Scenario { vary: vary.iter().map(|it| (*it).into()).collect(), ..Scenario::default() }
+    fn points(vary: &[&str]) -> Result<Vec<(Vec<String>, Workload)>> {
+        Workload { vary: vary.iter().map(|it| (*it).into()).collect(), ..Workload::default() }
             .points()
     }
 
@@ -168,7 +168,7 @@ mod tests {
         let seen: Vec<_> = found.iter().map(|(_, it)| (&*it.acks, it.batch_size_bytes)).collect();
         assert_eq!(seen, [("0", 10), ("0", 20), ("all", 10), ("all", 20)]);
         assert_eq!(found[1].0, ["acks=0", "batch.size=20", "rate=7"]);
-        assert_eq!(points(&[]), Ok(vec![(Vec::new(), Scenario::default())]));
+        assert_eq!(points(&[]), Ok(vec![(Vec::new(), Workload::default())]));
     }
 
     #[test]

@@ -3,35 +3,35 @@ use clap::{Command, FromArgMatches};
 use super::*;
 
 /// The flags of a command line, over the scenario `name`.
-fn with_flags(name: &str, flags: &[&str]) -> Scenario {
+fn with_flags(name: &str, flags: &[&str]) -> Workload {
     let command = Overrides::augment_args(Command::new("run").no_binary_name(true));
     let matches = command.try_get_matches_from(flags).expect("known flags");
-    let mut scenario = Scenario::find(name).expect("it is in the library");
+    let mut scenario = Workload::find(name).expect("it is in the library");
     let overrides = Overrides::from_arg_matches(&matches).expect("any will do");
-    overrides.apply(&mut scenario).expect("they were checked");
+    overrides.apply_to(&mut scenario).expect("they were checked");
     scenario
 }
 
 #[test]
 fn every_named_scenario_is_sound_and_bears_its_name() {
     for name in names() {
-        let scenario = Scenario::find(name).expect("it reads");
+        let scenario = Workload::find(name).expect("it reads");
         assert_eq!(scenario.name, name);
         assert!(!scenario.description.is_empty(), "{name}");
         scenario.points().expect("it can be run");
-        assert_eq!(Scenario::parse(name, &scenario.to_toml()), Ok(scenario), "for a replay");
+        assert_eq!(Workload::parse(name, &scenario.to_toml()), Ok(scenario), "for a replay");
     }
 }
 
 #[test]
 fn flags_change_only_what_they_name() {
-    let plain = Scenario::find("small-latency").expect("it is in the library");
+    let plain = Workload::find("small-latency").expect("it is in the library");
     assert_eq!(with_flags("small-latency", &[]), plain);
     let changed = with_flags(
         "small-latency",
         &["--rate", "7", "--duration", "9", "--record-size=99", "--topic-config", "a=b"],
     );
-    let mut expected = Scenario { rate: 7.0, duration_s: 9, record_size_bytes: 99, ..plain };
+    let mut expected = Workload { rate: 7.0, duration_s: 9, record_size_bytes: 99, ..plain };
     expected.topic_config.push("a=b".to_owned());
     assert_eq!(changed, expected);
     let pinned = with_flags("acks-sweep", &["--rate=7", "--acks=1", "--vary=producers=1,2"]);
@@ -42,7 +42,7 @@ fn flags_change_only_what_they_name() {
 fn every_field_is_a_flag() {
     let command = Overrides::augment_args(Command::new("run"));
     let flags: Vec<&str> = command.get_arguments().filter_map(clap::Arg::get_long).collect();
-    let text = Scenario::default().to_toml();
+    let text = Workload::default().to_toml();
     for field in text.lines().filter_map(|line| line.split(" = ").next()) {
         let flag = field.trim_end_matches("_bytes").replace('_', "-");
         let found = flags.contains(&&*flag) || flags.contains(&flag.trim_end_matches("-s"));
@@ -54,8 +54,8 @@ fn every_field_is_a_flag() {
 
 #[test]
 fn a_backlog_has_the_size_that_its_flag_asks_for() {
-    let records = |it: &Scenario| it.schedule().expect("no trace").of_producer(0).count();
-    let built_in = Scenario::find("backlog").expect("it is in the library");
+    let records = |it: &Workload| it.schedule().expect("no trace").of_producer(0).count();
+    let built_in = Workload::find("backlog").expect("it is in the library");
     assert!(built_in.to_toml().contains("consumer_delay_s = \"end\"\n"));
     assert!(built_in.to_string().starts_with("a backlog of 1500000 records of 1024 B, acks=all"));
     for name in ["backlog", "throughput-1k", "catch-up-read"] {
@@ -70,17 +70,17 @@ fn a_backlog_has_the_size_that_its_flag_asks_for() {
 
 #[test]
 fn an_unknown_field_is_refused_with_its_line() {
-    let error = Scenario::parse("x.toml", "rate = 5\nrecrd_size = 7\n").expect_err("a slip");
+    let error = Workload::parse("x.toml", "rate = 5\nrecrd_size = 7\n").expect_err("a slip");
     assert!(error.to_string().starts_with("x.toml:2: unknown field `recrd_size`"), "{error}");
     assert!(!error.to_string().contains('\n'), "{error}");
-    let error = Scenario::find("no-such").expect_err("there is none").to_string();
+    let error = Workload::find("no-such").expect_err("there is none").to_string();
     assert!(error.contains("small-latency"), "{error}");
 }
 
 #[test]
 fn the_largest_seed_comes_back_for_a_replay() {
-    let scenario = Scenario { seed: u64::MAX, ..Scenario::default() };
-    assert_eq!(Scenario::parse("x.toml", &scenario.to_toml()), Ok(scenario));
+    let scenario = Workload { seed: u64::MAX, ..Workload::default() };
+    assert_eq!(Workload::parse("x.toml", &scenario.to_toml()), Ok(scenario));
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn a_workload_of_the_openmessaging_benchmark_reads() {
         openmessaging::scenario(&file, &mut Vec::new())
     };
     let scenario = read(text).expect("a workload");
-    let expected = Scenario {
+    let expected = Workload {
         name: "1 topic / 3 partitions".to_owned(),
         partitions: 3,
         record_size_bytes: 100,
@@ -124,7 +124,7 @@ fn a_workload_of_the_openmessaging_benchmark_reads() {
         rate: 50_000.0,
         warmup_s: 60,
         duration_s: 900,
-        ..Scenario::default()
+        ..Workload::default()
     };
     assert_eq!(scenario, expected);
     assert_eq!(read("producerRate: 0").expect("a search").mode, Mode::Sustainable);

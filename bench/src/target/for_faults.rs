@@ -5,7 +5,7 @@ use millrace_net::client::error::{ClientError, Result};
 use super::{cluster::NODES, product_of};
 use crate::{
     result::Lineup,
-    scenario::{NodeChoice, Scenario},
+    scenario::{NodeChoice, Workload},
     secrets::{hidden, hidden_in_target},
 };
 
@@ -15,7 +15,7 @@ impl Lineup {
     ///
     /// # Errors
     /// If a target is an address, or lacks a node that a fault names.
-    pub fn fit_to_faults(&mut self, scenario: &Scenario) -> Result<()> {
+    pub fn fit_to(&mut self, scenario: &Workload) -> Result<()> {
         if scenario.faults.is_empty() {
             return Ok(());
         }
@@ -39,7 +39,7 @@ impl Lineup {
     }
 }
 
-fn check_numbers(scenario: &Scenario, target: &str, nodes: usize) -> Result<()> {
+fn check_numbers(scenario: &Workload, target: &str, nodes: usize) -> Result<()> {
     let mut faults = scenario.faults.iter();
     match faults.find(|it| matches!(it.node, NodeChoice::Number(number) if number > nodes)) {
         Some(fault) if nodes == 1 => Err(fault.error(&format!("{target} has only node 1"))),
@@ -60,20 +60,20 @@ pub(crate) fn not_started(target: &str) -> ClientError {
 mod tests {
     use super::*;
 
-    fn fitted(scenario: &Scenario, targets: &[&str]) -> Result<Vec<String>> {
+    fn fitted(scenario: &Workload, targets: &[&str]) -> Result<Vec<String>> {
         let targets = targets.iter().map(|it| (*it).to_owned()).collect();
         let mut lineup = Lineup { targets, ..Lineup::default() };
-        lineup.fit_to_faults(scenario).map(|()| lineup.targets)
+        lineup.fit_to(scenario).map(|()| lineup.targets)
     }
 
     #[test]
     fn a_replicated_scenario_with_faults_gets_three_nodes() {
-        let failover = Scenario::find("failover").expect("it is built in");
+        let failover = Workload::find("failover").expect("it is built in");
         assert_eq!(fitted(&failover, &[]).expect("the default"), ["millrace-3"]);
         let both = fitted(&failover, &["millrace+shards=1", "kafka", "kafka-3"]).expect("started");
         assert_eq!(both, ["millrace-3+shards=1", "kafka-3", "kafka-3"]);
-        let single = Scenario { replication_factor: 1, ..failover };
+        let single = Workload { replication_factor: 1, ..failover };
         assert_eq!(fitted(&single, &["millrace"]).expect("started"), ["millrace"]);
-        assert!(fitted(&Scenario::default(), &[]).expect("no faults").is_empty());
+        assert!(fitted(&Workload::default(), &[]).expect("no faults").is_empty());
     }
 }

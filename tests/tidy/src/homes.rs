@@ -164,6 +164,7 @@ const CLAP: &[&str] = &[
     "tools/src/",
     "bench/src/arrivals.rs",
     "bench/src/load/mod.rs",
+    "bench/src/released/scenario.rs",
     "bench/src/result/plan.rs",
     "bench/src/scenario/",
     "tests/programs/src/bin/",

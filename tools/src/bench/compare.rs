@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use millrace_bench::{compare::Comparison, result::RunResult};
+use millrace_bench::{compare::Comparison, result::RunFigures};
 use millrace_engine::text::escape_controls;
 
 use crate::{
@@ -58,11 +58,11 @@ impl Compare {
             return Err("--threshold must be a percentage of 0 or more".to_owned());
         }
         let read = |path: &Path| {
-            let mut result = RunResult::read(path)?;
+            let mut result = RunFigures::read(path)?;
             result.hide_secrets();
             Ok::<_, String>(result)
         };
-        Comparison::of(&read(&self.earlier)?, &read(&self.later)?, self.threshold / 100.0)
+        Comparison::between(&read(&self.earlier)?, &read(&self.later)?, self.threshold / 100.0)
     }
 }
 
@@ -70,7 +70,7 @@ impl Compare {
 mod tests {
     use std::fs;
 
-    use millrace_bench::result::TargetResult;
+    use millrace_bench::result::{RunResult, TargetResult};
 
     use super::*;
 

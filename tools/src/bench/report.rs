@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::{Args, ValueEnum};
-use millrace_bench::{report, result::RunResult};
+use millrace_bench::{report, result::RunFigures};
 
 use crate::{
     failure::{Failure, Outcome},
@@ -41,11 +41,11 @@ impl Report {
     pub fn run(&self) -> Outcome {
         let mut runs = self.results.iter().map(|it| read(it)).collect::<Outcome<Vec<_>>>()?;
         // Version 0.1.0 stored them.
-        runs.iter_mut().for_each(RunResult::hide_secrets);
+        runs.iter_mut().for_each(RunFigures::hide_secrets);
         let text = match self.format {
-            Format::Html => report::html(&runs),
-            Format::Csv => report::csv(&runs),
-            Format::Summary => runs.iter().map(|run| report::summary(run) + "\n").collect(),
+            Format::Html => report::render_html(&runs),
+            Format::Csv => report::render_csv(&runs),
+            Format::Summary => runs.iter().map(|run| report::render_summary(run) + "\n").collect(),
         };
         if let Some(path) = &self.out {
             let failed = |error| Failure::line(format!("--out {}: {error}", path.display()));
@@ -61,6 +61,6 @@ impl Report {
 }
 
 /// Reads the result in this file, or in this folder.
-pub fn read(path: &Path) -> Outcome<RunResult> {
-    RunResult::read(path).map_err(Failure::Line)
+pub fn read(path: &Path) -> Outcome<RunFigures> {
+    RunFigures::read(path).map_err(Failure::Line)
 }

@@ -12,8 +12,8 @@ use clap::Args;
 use millrace_bench::{
     report,
     result::{Goal, Lineup, Manifest},
-    run::{Findings, FloorWriter, Progress, Runner, check_knee},
-    scenario::{self, Driver, Inputs, Overrides, Scenario},
+    run::{FloorWriter, Progress, Recorded, Runner, check_search},
+    scenario::{self, Driver, Inputs, Overrides, Workload},
     target::{BrokerLauncher, Target},
 };
 use millrace_engine::{
@@ -94,7 +94,7 @@ struct Setup {
 }
 
 fn after_help() -> String {
-    let known = scenario::names().filter_map(|name| Scenario::find(name).ok());
+    let known = scenario::names().filter_map(|name| Workload::find(name).ok());
     let lines: String = known.map(|it| format!("  {:18}{}\n", it.name, it.description)).collect();
     format!(
         "Scenarios:\n{lines}\nExit code 3 means that the run is invalid: the requested rate \
@@ -121,7 +121,7 @@ impl Run {
     }
 
     /// Reads the files, and takes the driver file's address unless a flag names a target.
-    fn scenario(&mut self) -> Outcome<Scenario> {
+    fn scenario(&mut self) -> Outcome<Workload> {
         let words = [&self.scenario, &self.driver_yaml, &self.driver_file];
         let words: Vec<&str> = words.into_iter().filter_map(Option::as_deref).collect();
         let security = self.setup.read_command_config()?;
@@ -132,7 +132,7 @@ impl Run {
         if !self.setup.names_a_target() {
             self.setup.lineup.bootstrap_server = inputs.bootstrap_servers().map(str::to_owned);
         }
-        Ok(inputs.scenario().clone())
+        Ok(inputs.workload().clone())
     }
 }
 
@@ -164,7 +164,7 @@ impl Replay {
                 escape_controls(word)
             )));
         }
-        let mut scenario = Scenario::parse("the scenario in the manifest", &scenario_toml)?;
+        let mut scenario = Workload::parse("the scenario in the manifest", &scenario_toml)?;
         // A result may come from anyone, so it decides neither which credentials are read nor
         // where they are sent.
         let is_secured = scenario.is_secured() || security.is_secured();
@@ -175,7 +175,7 @@ impl Replay {
             }
             scenario = scenario.with_security(&security);
         }
-        let applied = self.setup.overrides.apply(&mut scenario);
+        let applied = self.setup.overrides.apply_to(&mut scenario);
         applied.map_err(|error| Failure::line(error.to_string()))?;
         if (is_secured || scenario.is_secured()) && !(security.is_secured() && names_a_target) {
             return Err(Failure::line(
@@ -209,10 +209,10 @@ impl Setup {
         Ok(security)
     }
 
-    fn measure(&mut self, scenario: &Scenario, goal: Option<Goal>) -> Outcome {
+    fn measure(&mut self, scenario: &Workload, goal: Option<Goal>) -> Outcome {
         // Whatever can be refused is refused before a broker is started or an hour is spent.
-        goal.map_or_else(|| scenario.points().map(drop), |goal| check_knee(scenario, goal))?;
-        self.lineup.fit_to_faults(scenario)?;
+        goal.map_or_else(|| scenario.points().map(drop), |goal| check_search(scenario, goal))?;
+        self.lineup.fit_to(scenario)?;
         if goal.is_some() && self.fsync_floor.is_some() {
             return Err(Failure::line("--fsync-floor needs a single load, not a knee search"));
         }
@@ -236,20 +236,20 @@ impl Setup {
             );
         }
         let mut output = Output::new();
-        output.line(&report::summary(&found.result))?;
+        output.line(&report::render_summary(&found.result))?;
         output.line(&self.out.join("report.html").display().to_string())?;
         output.flush()?;
         let invalid = |reason| Failure::Coded(format!("the run is invalid: {reason}"), INVALID_RUN);
         found.result.invalid_reason.map_or(Ok(()), |reason| Err(invalid(reason)))
     }
 
-    fn loads(&self, scenario: &Scenario, goal: Option<Goal>) -> Outcome<Findings> {
+    fn loads(&self, scenario: &Workload, goal: Option<Goal>) -> Outcome<Recorded> {
         let is_stopped = signal::flag().map_err(|error| Failure::line(error.to_string()))?;
         show(match scenario.driver {
             Driver::Native => "preparing",
             _ => "preparing; a driver is built on first use, which takes a few minutes",
         });
-        let floor = self.fsync_floor.as_ref().map(|it| FloorWriter::new(it, scenario));
+        let floor = self.fsync_floor.as_ref().map(|it| FloorWriter::create(it, scenario));
         let floor = floor.transpose()?;
         let go_on = || !is_stopped.load(Ordering::Relaxed);
         let mut launcher = launcher(self.out.join("brokers"))?;
@@ -267,8 +267,8 @@ impl Setup {
         let runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &on_progress)?;
         let mut runner = runner.with_fsync_floor(floor);
         Ok(match goal {
-            Some(goal) => runner.knee(scenario, goal)?,
-            None => runner.run(scenario)?,
+            Some(goal) => runner.search_knee(scenario, goal)?,
+            None => runner.execute(scenario)?,
         })
     }
 }

@@ -8,9 +8,9 @@ use std::{ops::Range, time::Duration};
 use super::{Event, SETTLE};
 use crate::{
     delivery::Ledger,
-    result::{FaultDelivery, FaultResult, Gap},
+    result::{FaultDelivery, FaultFigures, Gap, HandBack},
     run::measurement::Measurement,
-    scenario::Scenario,
+    scenario::Workload,
     tally::{Tally, tick_start},
 };
 
@@ -29,13 +29,8 @@ impl Event {
     }
 }
 
-/// For each fault of `load`, the longest gap while leadership was handed back to its node.
-pub fn hand_back_gaps(load: &Measurement) -> impl Iterator<Item = Option<Gap>> {
-    load.faults.events.iter().map(|event| event.gaps(load)[1])
-}
-
 /// The effect of each fault of `load`, which is repetition number `repetition`.
-pub fn results(load: &Measurement, scenario: &Scenario, repetition: u32) -> Vec<FaultResult> {
+pub fn results(load: &Measurement, scenario: &Workload, repetition: u32) -> Vec<FaultFigures> {
     let events = &load.faults.events;
     if events.is_empty() {
         return Vec::new();
@@ -45,7 +40,7 @@ pub fn results(load: &Measurement, scenario: &Scenario, repetition: u32) -> Vec<
     borders.extend(events.windows(2).map(halfway).map(tick_start));
     borders.push(Duration::MAX);
     let firsts = first_sequences(load, &borders);
-    let result = |(at, event): (usize, &Event)| FaultResult {
+    let result = |(at, event): (usize, &Event)| FaultFigures {
         repetition,
         scheduled: event.fault.to_string(),
         kind: event.fault.kind,
@@ -56,6 +51,8 @@ pub fn results(load: &Measurement, scenario: &Scenario, repetition: u32) -> Vec<
         ended_s: event.ended.map(|it| it.as_secs_f64()),
         recovered_s: event.recovered.map(|it| it.as_secs_f64()),
         longest_gap: event.gaps(load)[0],
+        hand_back: event.gaps(load)[1]
+            .map(|Gap { from_s, length_us, .. }| HandBack { from_s, length_us }),
         delivery: delivery(load, &(borders[at]..borders[at + 1]), [&firsts[at], &firsts[at + 1]]),
     };
     events.iter().enumerate().map(result).collect()
@@ -102,7 +99,7 @@ fn delivery(
 /// How many measured records were due during a fault, and how many of those were late. The check of
 /// the schedule leaves them out: a client may block while it reconnects, and a starting node takes
 /// CPU from it. Their latency still counts from their due time.
-pub fn excused(load: &Measurement, scenario: &Scenario) -> (u64, u64) {
+pub fn excused(load: &Measurement, scenario: &Workload) -> (u64, u64) {
     let mut spans: Vec<Range<Duration>> = Vec::new();
     for span in load.faults.events.iter().map(Event::span) {
         let start = tick_start(span.start).max(scenario.warmup());
@@ -114,7 +111,7 @@ pub fn excused(load: &Measurement, scenario: &Scenario) -> (u64, u64) {
 }
 
 /// Why `load` is invalid if it ended before its last fault did.
-pub fn overran(load: &Measurement, scenario: &Scenario) -> Option<String> {
+pub fn overran(load: &Measurement, scenario: &Workload) -> Option<String> {
     let last = load.faults.events.last()?;
     let ended = last.ended.filter(|ended| *ended >= scenario.end())?;
     Some(format!(

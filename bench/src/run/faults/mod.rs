@@ -10,7 +10,7 @@ mod inject;
 
 use std::time::Duration;
 
-pub use effect::{excused, hand_back_gaps, overran, results};
+pub use effect::{excused, overran, results};
 pub use inject::Injector;
 
 use crate::scenario::Fault;

@@ -3,18 +3,18 @@ use crate::{
     payload::Stamp,
     recording::Way,
     report,
-    result::{FaultDelivery, RunResult, TargetResult},
+    result::{FaultDelivery, RunFigures, TargetFigures},
     run::{consumers::Read, measurement::Measurement, summary},
-    scenario::Scenario,
+    scenario::Workload,
 };
 
 const MS: Duration = Duration::from_millis(1);
 
 /// 1,000 records/s for 10 s, so that a record's sequence is its due time in ms.
-fn scenario() -> Scenario {
+fn scenario() -> Workload {
     let faults = ["kill 1 at 2s for 1s", "pause 2 at 8s for 1s"];
     let faults = faults.map(|text| text.parse().expect("a fault")).into();
-    Scenario { warmup_s: 1, duration_s: 9, keys: 10, faults, ..Scenario::default() }
+    Workload { warmup_s: 1, duration_s: 9, keys: 10, faults, ..Workload::default() }
 }
 
 /// A load in which the kill stops one of two partitions for 700 ms. The records in `late` are
@@ -54,12 +54,12 @@ fn load(late: std::ops::Range<u32>, delivered: impl Iterator<Item = u32>) -> Mea
     load
 }
 
-fn result(load: Measurement) -> TargetResult {
+fn result(load: Measurement) -> TargetFigures {
     summary::target("t", &scenario(), &[load])
 }
 
-fn run(target: TargetResult) -> RunResult {
-    RunResult { valid: target.valid, targets: vec![target], ..RunResult::default() }
+fn run(target: TargetFigures) -> RunFigures {
+    RunFigures { valid: target.valid, targets: vec![target], ..RunFigures::default() }
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn each_fault_has_its_own_gap_and_its_share_of_the_records() {
     let gaps = [kill, pause].map(|it| it.longest_gap.map(|gap| gap.length_us.round()));
     assert_eq!(gaps, [Some(700_000.0), Some(1_000.0)]);
     assert_eq!([kill, pause].map(|it| it.delivery.acknowledged), [4_500, 4_500]);
-    let page = report::html(&[run(result)]);
+    let page = report::render_html(&[run(result)]);
     assert!(page.contains("No record was lost") && page.contains("700\u{a0}ms"));
     assert!(!page.contains("NaN"));
 }
@@ -88,12 +88,12 @@ fn a_longer_gap_at_the_hand_back_is_not_blamed_on_the_kill() {
     let gaps = [0, 1, 2, 3].map(|at| result.hand_back_gap_us(at).map(f64::round));
     assert_eq!(gaps, [Some(900_000.0), None, Some(900_000.0), None]);
     assert_eq!(result.faults[0].longest_gap.map(|gap| gap.length_us.round()), Some(700_000.0));
-    let runs = [RunResult::from_json(&run(result).to_json()).expect("our own format")];
-    let page = report::html(&runs);
+    let runs = [RunFigures::from_json(&run(result).to_json()).expect("our own format")];
+    let page = report::render_html(&runs);
     let (kill, hand_back) = page.split_once("Handing leadership back").expect("its own sentence");
     assert!(kill.contains(">700\u{a0}ms</b>") && hand_back.contains(">900\u{a0}ms</b>"));
     assert!(!page.contains("scraped from Prometheus"));
-    assert!(report::summary(&runs[0]).contains("0 failed; 900 ms at the hand-back"));
+    assert!(report::render_summary(&runs[0]).contains("0 failed; 900 ms at the hand-back"));
 }
 
 #[test]
@@ -107,9 +107,13 @@ fn a_record_lost_just_before_a_kill_is_reported_for_that_kill() {
     let runs = [run(result)];
     let line =
         "t: kill node 1 at 2.0 s: 700 ms without acknowledgements; 4,500 acknowledged, 1 lost";
-    assert!(report::summary(&runs[0]).contains(line), "{}", report::summary(&runs[0]));
-    assert!(report::csv(&runs).contains(",1,kill,1,2,3,700000,4500,1,0,0,0,"));
-    let page = report::html(&runs);
+    assert!(
+        report::render_summary(&runs[0]).contains(line),
+        "{}",
+        report::render_summary(&runs[0])
+    );
+    assert!(report::render_csv(&runs).contains(",1,kill,1,2,3,700000,4500,1,0,0,0,"));
+    let page = report::render_html(&runs);
     assert!(page.contains("<td class=\"bad\">1</td>") && !page.contains("No record was lost"));
 }
 
