@@ -109,6 +109,7 @@ pub struct Accumulator<O = Callback> {
     retry_backoff_ms: u64,
     delivery_timeout: Duration,
     codec: Codec,
+    pub(super) level: Option<i32>,
     idempotent: bool,
     /// One request in flight: a partition waits for its batch before the next is sent.
     strict_order: bool,
@@ -139,6 +140,7 @@ impl<O> Accumulator<O> {
             retry_backoff_ms: config.client.retry_backoff_ms,
             delivery_timeout: Duration::from_millis(config.delivery_timeout_ms),
             codec: config.compression_type,
+            level: None,
             idempotent: config.idempotent(),
             strict_order: config.max_in_flight == 1,
             queues: Vec::new(),
@@ -212,7 +214,8 @@ impl<O> Accumulator<O> {
                     full.closed.get_or_insert(now);
                 }
                 let builder = self.spare.pop().unwrap_or_default();
-                let batch = Batch::new(slot, self.next_serial, now, builder);
+                let mut batch = Batch::new(slot, self.next_serial, now, builder);
+                batch.level = self.level;
                 self.incomplete.insert(self.next_serial, 1);
                 self.next_serial += 1;
                 queue.batches.push_back(batch);

@@ -99,6 +99,8 @@ pub struct Batch<O = Callback> {
     /// The broker's error if an attempt was appended without becoming durable.
     pub(super) possibly_stored: Option<ClientError>,
     pub(super) is_transactional: bool,
+    /// The compression level; `None` is the default of the codec.
+    pub(super) level: Option<i32>,
     pub(super) builder: BatchBuilder,
     sealed: Option<Slice>,
 }
@@ -127,6 +129,7 @@ impl<O> Batch<O> {
             stamp: None,
             possibly_stored: None,
             is_transactional: false,
+            level: None,
             builder,
             sealed: None,
         }
@@ -205,6 +208,7 @@ impl<O> Batch<O> {
         other.part = self.part + half;
         other.closed = self.closed;
         other.is_transactional = self.is_transactional;
+        other.level = self.level;
         other.possibly_stored.clone_from(&self.possibly_stored);
         other.pending = self.pending.split_off(half);
         other.stamp = self.stamp.map(|stamp| Stamp {
@@ -244,7 +248,8 @@ impl<O> Batch<O> {
 
     fn options(&self, codec: Codec) -> BatchOptions {
         let transactional = self.is_transactional;
-        let plain = BatchOptions { codec, transactional, ..BatchOptions::default() };
+        let plain =
+            BatchOptions { codec, level: self.level, transactional, ..BatchOptions::default() };
         self.stamp.map_or(plain, |stamp| BatchOptions {
             producer_id: ProducerId(stamp.producer_id),
             producer_epoch: stamp.epoch,

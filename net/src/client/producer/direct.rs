@@ -13,7 +13,7 @@ use std::{
 };
 
 use millrace_engine::{
-    batch::NewRecord,
+    batch::{NewRecord, NewRecordHeader},
     io::{buf::Chain, net::Poller},
     limits::FRAME_CAP_BYTES,
 };
@@ -180,6 +180,12 @@ impl<T> DirectProducer<T> {
         self.poller.interface()
     }
 
+    /// Sets the level of gzip or zstd for new batches, as `compression.gzip.level` and
+    /// `compression.zstd.level` do. `None` is Kafka's default. The other codecs have one level.
+    pub fn set_compression_level(&mut self, level: Option<i32>) {
+        self.state.queues.level = level;
+    }
+
     /// Queues a record at `now`. Returns false without queuing if `buffer.memory` is full.
     ///
     /// # Errors
@@ -191,13 +197,28 @@ impl<T> DirectProducer<T> {
         value: &[u8],
         ticket: T,
     ) -> Result<bool> {
+        self.offer_with_headers(now, key, value, &[], ticket)
+    }
+
+    /// As [`DirectProducer::offer`], for a record with headers.
+    ///
+    /// # Errors
+    /// As [`DirectProducer::offer`].
+    pub fn offer_with_headers(
+        &mut self,
+        now: Instant,
+        key: Option<&[u8]>,
+        value: &[u8],
+        headers: &[NewRecordHeader<'_>],
+        ticket: T,
+    ) -> Result<bool> {
         let (topic, value) = (&*self.topics[self.next_topic], Some(value));
         let place = ProducerRecord { topic, key, value, ..ProducerRecord::default() };
         let slot = slot_of(&mut self.state, &place)?;
         if now >= self.timestamp.1 {
             self.timestamp = (wall_ms(), now + TIMESTAMP_LASTS);
         }
-        let record = NewRecord { timestamp_ms: self.timestamp.0, key, value, headers: &[] };
+        let record = NewRecord { timestamp_ms: self.timestamp.0, key, value, headers };
         let is_queued =
             self.state.queues.add(now, slot, &record, &mut Some(ticket))? != Added::Full;
         if is_queued {

@@ -99,6 +99,12 @@ impl Producer {
         Ok(Self { shared, control: Some(control) })
     }
 
+    /// Sets the level of gzip or zstd for new batches, as `compression.gzip.level` and
+    /// `compression.zstd.level` do. `None` is Kafka's default. The other codecs have one level.
+    pub fn set_compression_level(&self, level: Option<i32>) {
+        self.shared.lock().queues.level = level;
+    }
+
     /// Queues a record. `callback` is called exactly once if this succeeds, and never if it fails.
     ///
     /// Blocks for at most `max.block.ms`, while the topic is not known or `buffer.memory` is full.

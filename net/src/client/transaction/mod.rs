@@ -91,6 +91,11 @@ impl TransactionalProducer {
         })
     }
 
+    /// As [`Producer::set_compression_level`].
+    pub fn set_compression_level(&self, level: Option<i32>) {
+        self.producer.set_compression_level(level);
+    }
+
     /// Returns what the producer may do next. A record that fails in the background changes the
     /// status at the next `send` or `commit`.
     #[must_use]
