@@ -13,14 +13,16 @@ import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.time.Instant;
-import java.util.Arrays;
+import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
-import java.util.Random;
 import java.util.concurrent.locks.LockSupport;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.Callback;
 import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerConfig;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.TopicPartition;
@@ -31,15 +33,22 @@ import org.apache.kafka.common.utils.internals.AppInfoParser;
 /** Apache Kafka's Java client as a driver of `millrace bench`; README.md has the protocol. */
 public final class Driver {
     static final long READY = 0, ACKNOWLEDGED = 1, FAILED = 2, DELIVERED = 3, DONE = 4, ERROR = 5;
-    static final int NOISE_BYTES = 1 << 20;
-    static final long FLUSH_NS = 100_000_000;
+    static final long SETTINGS = 6;
+    static final long FLUSH_NS = 100_000_000, WORK_CREDIT_NS = 1_000_000, PRODUCER_OFFSET = 7_919;
+    static final String STAMP_HEADER = "stamp";
+    static final List<String> REPORTED = List.of("acks", "linger.ms", "batch.size", "compression.type",
+            "enable.idempotence", "max.in.flight.requests.per.connection");
+
+    /** The records of the current load, and whether its producers are to stop. */
+    static volatile byte[][] values, skewedKeys, headers;
+    static volatile boolean isStopped;
 
     final Map<String, String> order = new HashMap<>();
     final Map<String, Object> config = new HashMap<>();
     final ByteBuffer event = ByteBuffer.allocate(48);
     DataInputStream input;
     OutputStream output;
-    long startNs = Long.MAX_VALUE, flushedNs;
+    long startNs = Long.MAX_VALUE, flushedNs, freeNs;
     volatile boolean isAbandoned;
 
     public static void main(String[] arguments) throws IOException {
@@ -83,13 +92,46 @@ public final class Driver {
             if (!secret.equals(order.get(".secret"))) return;
             allowTokenEndpoint(config.get("sasl.oauthbearer.token.endpoint.url"));
             try {
-                if (order.containsKey(".assign")) consume();
+                if (order.containsKey(".records")) loadRecords();
+                else if (order.containsKey(".stop")) stop();
+                else if (order.containsKey(".assign")) consume();
                 else produce();
             } catch (RuntimeException error) {
                 tell(error, ERROR);
             }
         } catch (IOException gone) {
             // Nobody is left to tell.
+        }
+    }
+
+    void loadRecords() throws IOException {
+        values = list();
+        skewedKeys = list();
+        headers = list();
+        isStopped = false;
+        tell(null, READY);
+    }
+
+    byte[][] list() throws IOException {
+        byte[][] items = new byte[(int) input.readLong()][];
+        for (int at = 0; at < items.length; at++) items[at] = input.readNBytes((int) input.readLong());
+        return items;
+    }
+
+    void stop() throws IOException {
+        isStopped = true;
+        tell(null, READY);
+    }
+
+    /** Reports the settings as the client has resolved them. */
+    void tellSettings() throws IOException {
+        var all = new HashMap<>(config);
+        all.put("key.serializer", ByteArraySerializer.class);
+        all.put("value.serializer", ByteArraySerializer.class);
+        var resolved = new ProducerConfig(all).values();
+        for (String name : REPORTED) {
+            tell(null, SETTINGS);
+            output.write((name + "=" + resolved.get(name) + "\n").getBytes(StandardCharsets.UTF_8));
         }
     }
 
@@ -120,7 +162,6 @@ public final class Driver {
 
     /** Of several looks at both clocks, the earliest result is the least disturbed. */
     void awaitStart() throws IOException {
-        tell(null, READY);
         long wallNs = input.readLong();
         for (int look = 0; look < 16; look++) {
             Instant now = Instant.now();
@@ -134,10 +175,12 @@ public final class Driver {
         return System.nanoTime() - startNs;
     }
 
-    /** Returns the time, once it is `dueNs`. */
+    /** Returns the time, once it is `dueNs` or the load is stopped. */
     long waitUntil(long dueNs, long spinNs) {
         long nowNs;
-        while ((nowNs = nowNs()) < dueNs) LockSupport.parkNanos(dueNs - nowNs - spinNs);
+        while ((nowNs = nowNs()) < dueNs && !isStopped) {
+            LockSupport.parkNanos(Math.min(dueNs - nowNs - spinNs, FLUSH_NS));
+        }
         return nowNs;
     }
 
@@ -169,58 +212,94 @@ public final class Driver {
 
     void produce() throws IOException {
         String topic = order.get(".topic");
-        int size = (int) number(".size");
-        long stamp = number(".stamp"), keys = number(".keys"), sequence = 0;
-        long spinNs = number(".spin"), endNs = number(".saturate");
-        byte[] noise = new byte[NOISE_BYTES + size];
-        new Random(stamp).nextBytes(noise);
+        long spinNs = number(".spin"), endNs = number(".saturate"), sequence = 0;
+        long stamp = number(".stamp"), keys = number(".keys");
+        boolean hasStampHeader = order.containsKey(".stamp-header");
         var bytes = new ByteArraySerializer();
         try (var producer = new KafkaProducer<>(config, bytes, bytes)) {
             producer.partitionsFor(topic);
+            tellSettings();
+            tell(null, READY);
             awaitStart();
             for (long dueNs; !isAbandoned && (dueNs = nextDueNs(endNs)) >= 0; sequence++) {
                 var ticket = new Ticket();
                 ticket.sequence = sequence;
                 ticket.dueNs = dueNs;
                 ticket.handedNs = waitUntil(dueNs, spinNs);
-                int at = (int) (sequence * size % NOISE_BYTES);
-                byte[] value = Arrays.copyOfRange(noise, at, at + size);
-                ByteBuffer.wrap(value).putLong(stamp | sequence >>> 16).putLong(sequence << 48 | dueNs);
-                byte[] key = keys == 0 ? null : ByteBuffer.allocate(8).putLong(sequence % keys).array();
-                producer.send(new ProducerRecord<>(topic, key, value), ticket);
+                if (isStopped) break;
+                producer.send(record(topic, stamp, keys, hasStampHeader, ticket), ticket);
                 ticket.acceptedNs = nowNs();
             }
             if (isAbandoned) producer.close(Duration.ZERO);
         }
         tell(null, DONE, sequence);
+        // Closing a socket with an unread schedule would reset it, and could discard the last events.
+        input.transferTo(OutputStream.nullOutputStream());
+    }
+
+    static ProducerRecord<byte[], byte[]> record(
+            String topic, long stamp, long keys, boolean hasStampHeader, Ticket ticket) {
+        long sequence = ticket.sequence, place = sequence + (stamp >>> 20 & 0xfff) * PRODUCER_OFFSET;
+        byte[] value = values[(int) (place % values.length)], key = null;
+        if (skewedKeys.length > 0) key = skewedKeys[(int) (place % skewedKeys.length)];
+        else if (keys > 0) key = ByteBuffer.allocate(8).putLong(sequence % keys).array();
+        byte[] stamped = hasStampHeader ? new byte[16] : value.clone();
+        ByteBuffer.wrap(stamped).putLong(stamp | sequence >>> 16).putLong(sequence << 48 | ticket.dueNs);
+        var record = new ProducerRecord<>(topic, key, hasStampHeader ? value : stamped);
+        for (int at = 0; at < headers.length; at += 2) {
+            record.headers().add(new String(headers[at], StandardCharsets.UTF_8), headers[at + 1]);
+        }
+        if (hasStampHeader) record.headers().add(STAMP_HEADER, stamped);
+        return record;
     }
 
     void consume() throws IOException {
+        String topic = order.get(".topic"), join = order.get(".join");
         Map<TopicPartition, Long> starts = new HashMap<>();
         for (String place : order.get(".assign").split(",")) {
             String[] pair = place.split(":");
-            var partition = new TopicPartition(order.get(".topic"), Integer.parseInt(pair[0]));
-            starts.put(partition, Long.parseLong(pair[1]));
+            starts.put(new TopicPartition(topic, Integer.parseInt(pair[0])), Long.parseLong(pair[1]));
         }
         var bytes = new ByteArrayDeserializer();
         try (var consumer = new KafkaConsumer<>(config, bytes, bytes)) {
-            consumer.assign(starts.keySet());
-            starts.forEach(consumer::seek);
-            consumer.partitionsFor(order.get(".topic"));
+            if (join == null) {
+                consumer.assign(starts.keySet());
+                starts.forEach(consumer::seek);
+            } else {
+                consumer.subscribe(List.of(topic));
+            }
+            consumer.partitionsFor(topic);
+            tell(null, READY);
+            List<ConsumerRecord<byte[], byte[]>> early = new ArrayList<>();
+            while ("first".equals(join) && input.available() == 0 && !isStopped) {
+                consumer.poll(Duration.ofMillis(20)).forEach(early::add);
+            }
             awaitStart();
+            deliver(early);
             while (input.available() == 0) {
                 var records = consumer.poll(Duration.ofMillis(100));
                 if (records.isEmpty()) tell(null, READY);
-                for (var record : records) delivered(record.partition(), record.key(), record.value());
+                deliver(records);
             }
         }
     }
 
-    void delivered(long partition, byte[] key, byte[] value) throws IOException {
-        if (value == null || value.length < 16) return;
-        var head = ByteBuffer.wrap(value);
-        long number = key == null || key.length < 8 ? -1 : ByteBuffer.wrap(key).getLong();
-        long place = partition << 32 | value.length;
-        tell(null, DELIVERED, place, head.getLong(), head.getLong(), number, nowNs());
+    void deliver(Iterable<ConsumerRecord<byte[], byte[]>> records) throws IOException {
+        long workNs = number(".work");
+        boolean hasStampHeader = order.containsKey(".stamp-header");
+        for (var record : records) {
+            var header = hasStampHeader ? record.headers().lastHeader(STAMP_HEADER) : null;
+            byte[] key = record.key(), value = record.value();
+            byte[] stamp = header == null ? value : header.value();
+            if (value == null || stamp == null || stamp.length < 16) continue;
+            if (workNs > 0 && input.available() == 0) {
+                while (nowNs() < freeNs) LockSupport.parkNanos(freeNs - nowNs());
+                freeNs = Math.max(freeNs, nowNs() - WORK_CREDIT_NS) + workNs;
+            }
+            var head = ByteBuffer.wrap(stamp);
+            long number = key == null || key.length < 8 ? -1 : ByteBuffer.wrap(key).getLong();
+            long place = (long) record.partition() << 32 | value.length;
+            tell(null, DELIVERED, place, head.getLong(), head.getLong(), number, nowNs());
+        }
     }
 }

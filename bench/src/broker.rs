@@ -57,6 +57,8 @@ pub fn facts(admin: &mut Admin, pid: Option<u32>) -> Result<BTreeMap<String, Str
         let found = pid.and_then(|pid| host::file_system(pid, path.trim()));
         let found = found.unwrap_or_else(|| "not seen from here".to_owned());
         facts.insert(format!("file system of log directory {number}"), found);
+        let disk = pid.and_then(|pid| host::disk(pid, path.trim()));
+        facts.extend(disk.map(|it| (format!("disk of log directory {number}"), it)));
     }
     Ok(facts)
 }

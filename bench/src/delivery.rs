@@ -1,8 +1,10 @@
 //! What became of each record: lost, delivered twice, or out of order.
 //!
-//! Owns one bit for each record of each producer. Knows what a record says of itself, and neither
-//! clocks nor latencies. Invariant: a record that was acknowledged and is not in what a
+//! Owns one bit for each record after the first one that is missing. Knows a record's stamp, and no
+//! clock or latency. Invariant: a record that was acknowledged and is not in what a
 //! subscription received is counted as lost there, whatever else came.
+
+use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,44 +13,60 @@ use crate::{payload::Stamp, tally::Tally};
 /// Sequence numbers of one producer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sequences {
-    words: Vec<u64>,
+    /// How many words at the start have all their bits set. They are not stored.
+    full: u64,
+    words: VecDeque<u64>,
 }
 
 impl Sequences {
     /// Adds one; false when it was there already.
     pub fn insert(&mut self, sequence: u64) -> bool {
-        let word = usize::try_from(sequence / 64).expect("sequences fit memory, a bit each");
+        let Some(word) = (sequence / 64).checked_sub(self.full) else { return false };
+        let word = usize::try_from(word).expect("sequences fit memory, a bit each");
         if word >= self.words.len() {
             self.words.resize(word + 1, 0);
         }
         let bit = 1 << (sequence % 64);
         let is_new = self.words[word] & bit == 0;
         self.words[word] |= bit;
+        self.drop_full_words();
         is_new
+    }
+
+    fn drop_full_words(&mut self) {
+        while self.words.front() == Some(&u64::MAX) {
+            self.words.pop_front();
+            self.full += 1;
+        }
+    }
+
+    fn word(&self, at: u64) -> u64 {
+        let Some(stored) = at.checked_sub(self.full) else { return u64::MAX };
+        usize::try_from(stored).ok().and_then(|it| self.words.get(it)).copied().unwrap_or(0)
+    }
+
+    fn end(&self) -> u64 {
+        self.full + self.words.len() as u64
     }
 
     /// Adds all of another; returns how many were in both.
     fn merge(&mut self, other: &Self) -> u64 {
-        self.words.resize(self.words.len().max(other.words.len()), 0);
-        let pairs = self.words.iter_mut().zip(&other.words);
-        pairs.fold(0, |both, (mine, theirs)| {
-            let shared = *mine & theirs;
-            *mine |= theirs;
-            both + u64::from(shared.count_ones())
-        })
+        let (common, full) = (self.full.min(other.full), self.full.max(other.full));
+        let shared = |at| u64::from((self.word(at) & other.word(at)).count_ones());
+        let in_both = common * 64 + (common..self.end().min(other.end())).map(shared).sum::<u64>();
+        let words = (full..self.end().max(other.end())).map(|at| self.word(at) | other.word(at));
+        *self = Self { full, words: words.collect() };
+        self.drop_full_words();
+        in_both
     }
 
     /// How many from `first` on are in here and not in `other`.
     fn missing_in(&self, other: &Self, first: u64) -> u64 {
-        let counted = |word: u64, from: u64| {
-            let at = usize::try_from(word).unwrap_or(usize::MAX);
-            let theirs = other.words.get(at).copied().unwrap_or(0);
-            let bits = self.words.get(at).copied().unwrap_or(0) & !theirs & (u64::MAX << from);
-            u64::from(bits.count_ones())
+        let counted = |at: u64| {
+            let from = if at == first / 64 { first % 64 } else { 0 };
+            u64::from((self.word(at) & !other.word(at) & (u64::MAX << from)).count_ones())
         };
-        let from = |word| if word == first / 64 { first % 64 } else { 0 };
-        let words = self.words.len() as u64;
-        (first / 64..words).map(|word| counted(word, from(word))).sum()
+        (other.full.max(first / 64)..self.end()).map(counted).sum()
     }
 }
 
@@ -109,10 +127,10 @@ pub struct Received {
 }
 
 impl Received {
-    /// Takes a record of `partition`; says whether it is new. One that does not count, as in the
-    /// warm-up, is only remembered.
-    pub fn take(&mut self, partition: i32, stamp: Stamp, counts: bool) -> bool {
-        if !self.ledger.insert(stamp.producer, stamp.sequence) {
+    /// Notes a record of `partition` that the subscription's ledger has taken, and returns `is_new`.
+    /// A record that does not count, as in the warm-up, is only remembered.
+    pub fn note(&mut self, partition: i32, stamp: Stamp, counts: bool, is_new: bool) -> bool {
+        if !is_new {
             if counts {
                 self.duplicated += 1;
                 self.duplicated_by_time.note(stamp.due);
@@ -153,6 +171,15 @@ impl Received {
 }
 
 #[cfg(test)]
+impl Received {
+    /// Takes a record with a ledger of its own.
+    pub fn take(&mut self, partition: i32, stamp: Stamp, counts: bool) -> bool {
+        let is_new = self.ledger.insert(stamp.producer, stamp.sequence);
+        self.note(partition, stamp, counts, is_new)
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use std::time::Duration;
 
@@ -180,6 +207,15 @@ mod tests {
         assert_eq!(acknowledged.missing_in(&received, &[0, 200]), 0);
         assert_eq!(acknowledged.missing_in(&Ledger::default(), &[]), 200);
         assert_eq!(received.missing_in(&acknowledged, &[]), 0);
+    }
+
+    #[test]
+    fn a_ledger_stores_only_what_follows_the_first_missing_record() {
+        let mut all = ledger((0..1_000_000).map(|it| it ^ 0b1_0000_0101).chain(999_000..1_000_500));
+        assert!(all.producers[1].words.capacity() < 64 && !all.insert(1, 5));
+        assert_eq!(all.missing_in(&ledger(0..900_000), &[0, 100]), 100_500);
+        assert_eq!(all.merge(&ledger((0..70).chain(1_000_499..1_000_600))), 71);
+        assert_eq!(all.missing_in(&Ledger::default(), &[]), 1_000_600);
     }
 
     #[test]

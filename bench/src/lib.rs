@@ -4,15 +4,18 @@
 //! of the inside of a broker: whatever speaks Kafka's protocol can be measured.
 
 pub mod accounting;
+mod advice;
 pub mod arrivals;
 mod bootstrap;
 mod broker;
 mod cache;
 mod calendar;
 pub mod compare;
+mod compression;
 mod delivery;
 pub mod kafka;
 pub mod latency;
+mod limit;
 pub mod load;
 mod payload;
 mod product;
@@ -20,9 +23,11 @@ pub mod quantity;
 mod queue;
 mod random;
 mod recording;
+mod records;
 mod released;
 pub mod report;
 pub mod result;
+pub mod round_trip;
 pub mod run;
 pub mod scenario;
 mod secrets;

@@ -6,7 +6,9 @@ use std::{
     time::Duration,
 };
 
-use crate::random::Random;
+use millrace_net::client::consumer::RecordView;
+
+use crate::{random::Random, records::STAMP_HEADER};
 
 /// Bytes of the stamp in front of the noise: the shortest payload.
 pub const MIN_BYTES: usize = 16;
@@ -58,6 +60,14 @@ impl Stamp {
         let due_ns = self.due.min(DUE_MAX).as_nanos();
         let owner = (u128::from(run) << PRODUCER_BITS) | u128::from(self.producer);
         ((((owner << SEQUENCE_BITS) | sequence) << DUE_BITS) | due_ns).to_be_bytes()
+    }
+
+    /// The stamp in the value or the header of a record, if it is of the run `run`.
+    #[must_use]
+    pub fn find(run: u32, record: &RecordView<'_>) -> Option<Self> {
+        let mut headers = record.headers;
+        let in_header = || Self::read(run, headers.find(|it| it.0 == STAMP_HEADER)?.1?);
+        Self::read(run, record.value?).or_else(in_header)
     }
 
     /// The stamp of a payload, if it is of the run `run`.

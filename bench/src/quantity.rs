@@ -23,6 +23,12 @@ pub fn milliseconds(text: &str) -> Parsed<u64> {
         .ok_or_else(|| "expected whole milliseconds, such as 5, 5ms or 1s".to_owned())
 }
 
+/// A time in whole microseconds.
+pub(crate) fn microseconds(text: &str) -> Parsed<u64> {
+    parse_time(text, Duration::from_micros(1))
+        .ok_or_else(|| "expected whole microseconds, such as 50, 50us or 2ms".to_owned())
+}
+
 /// A size in bytes.
 pub fn bytes(text: &str) -> Parsed<usize> {
     let bytes = parse_bytes(text).and_then(|bytes| bytes.try_into().ok());
@@ -83,6 +89,10 @@ pub mod field {
     /// See [`super::milliseconds`].
     pub fn milliseconds<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
         read(from, super::milliseconds)
+    }
+
+    pub(crate) fn microseconds<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+        read(from, super::microseconds)
     }
 
     /// See [`super::bytes`].

@@ -23,6 +23,11 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
+    /// The next number below `count`, which is above 0.
+    pub fn below(&mut self, count: usize) -> usize {
+        usize::try_from(self.draw() % count as u64).expect("it is below a usize")
+    }
+
     /// The next number above 0 and up to 1, evenly spread.
     pub fn share(&mut self) -> f64 {
         const STEPS: f64 = 9_007_199_254_740_992.0;

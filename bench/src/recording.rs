@@ -6,12 +6,14 @@
 
 mod gaps;
 mod moments;
+mod sketch;
 pub mod truth;
 
 use std::{fmt::Display, time::Duration};
 
 pub use gaps::{Gaps, Partition};
 pub use moments::Moments;
+use sketch::Sketch;
 
 use serde::{Deserialize, Serialize};
 
@@ -93,7 +95,7 @@ impl Times {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SecondOfAcks {
     /// Latencies of the records due in it.
-    pub latencies: Distribution,
+    pub latencies: Sketch,
     /// Records acknowledged in it.
     pub acknowledged: u64,
 }
@@ -162,8 +164,9 @@ impl Acknowledgements {
     fn second(&mut self, at: Duration) -> &mut SecondOfAcks {
         let second = usize::try_from(at.as_secs()).expect("a run is far shorter");
         if second >= self.seconds.len() {
+            self.seconds.iter_mut().rev().take(2).for_each(|it| it.latencies.shrink());
             self.seconds.resize_with(second + 1, || SecondOfAcks {
-                latencies: Distribution::coarse(),
+                latencies: Sketch::default(),
                 acknowledged: 0,
             });
         }

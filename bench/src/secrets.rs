@@ -76,8 +76,13 @@ fn is_setting(piece: &str) -> bool {
 }
 
 impl Workload {
-    fn setting_lists(&mut self) -> [&mut Vec<String>; 3] {
-        [&mut self.topic_config, &mut self.producer_property, &mut self.consumer_property]
+    fn setting_lists(&mut self) -> [&mut Vec<String>; 4] {
+        [
+            &mut self.topic_config,
+            &mut self.producer_property,
+            &mut self.consumer_property,
+            &mut self.header,
+        ]
     }
 
     /// Removes the settings whose values a result has hidden. Returns the names of those that no
@@ -113,13 +118,15 @@ impl RunFigures {
             // A name that was hidden before the run may have a point's settings after it.
             let names = point.into_iter().chain([&mut target.name]);
             names.filter(|it| !it.contains(HIDDEN)).for_each(|it| *it = hidden_in_target(it));
-            let settings = target.client.iter_mut().chain(&mut target.broker);
+            let settings =
+                target.client.iter_mut().chain(&mut target.broker).chain(&mut target.topic);
             settings.for_each(|(name, value)| *value = shown_value(name, value));
         }
         // Another client library may quote a value that it refuses.
         let reasons = self.targets.iter_mut().flat_map(|it| &mut it.invalid_reason);
         let limits = self.knees.iter_mut().map(|knee| &mut knee.limit);
-        for reason in reasons.chain(&mut self.invalid_reason).chain(limits) {
+        for reason in reasons.chain(&mut self.invalid_reason).chain(limits).chain(&mut self.notices)
+        {
             *reason = values.iter().fold(reason.clone(), |text, it| text.replace(it, HIDDEN));
         }
     }

@@ -53,13 +53,15 @@ impl Workload {
     pub fn remove_foreign_settings(&mut self) -> Vec<String> {
         let is_foreign = |setting: &mut String| {
             let (name, value) = split_setting(setting).unwrap_or_default();
-            let is_known = ProducerConfig::new("").set_if_known(name, value).unwrap_or(false)
+            let is_known = crate::compression::is_level(name)
+                || ProducerConfig::new("").set_if_known(name, value).unwrap_or(false)
                 || ConsumerConfig::new("").set_if_known(name, value).unwrap_or(false);
             !is_known || name == "bootstrap.servers"
         };
+        let varied = self.remove_foreign_variations();
         let lists = [&mut self.producer_property, &mut self.consumer_property];
         let removed = lists.into_iter().flat_map(|list| list.extract_if(.., is_foreign));
-        removed.filter_map(|it| Some(split_setting(&it)?.0.to_owned())).collect()
+        removed.filter_map(|it| Some(split_setting(&it)?.0.to_owned())).chain(varied).collect()
     }
 
     /// The same load, in which all clients have `settings` and no other security settings.

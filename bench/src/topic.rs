@@ -1,13 +1,14 @@
 //! The topic under load: made if it is not there, and described for the report.
 
 use std::{
+    collections::BTreeMap,
     thread,
     time::{Duration, Instant},
 };
 
 use millrace_net::client::{
-    admin::{Admin, NewTopic, Resource},
-    cluster::TopicInfo,
+    admin::{Admin, ConfigEntry, ConfigSource, NewTopic, Resource},
+    cluster::{PartitionInfo, TopicInfo},
     error::{ClientError, Kind, Result},
 };
 
@@ -20,6 +21,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Stands for a setting that the broker does not tell.
 const UNKNOWN: &str = "unknown";
 
+/// The settings that a result has even at their defaults.
+const ALWAYS: [&str; 3] = ["compression.type", "flush.messages", "min.insync.replicas"];
+
 /// What a report says about the topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Topic {
@@ -31,6 +35,8 @@ pub struct Topic {
     pub flush_messages: String,
     /// Whether it was made here, and holds nothing yet.
     pub is_new: bool,
+    /// `partitions`, `replication.factor` and the settings that matter, as the broker reports them.
+    pub facts: BTreeMap<String, String>,
 }
 
 impl Topic {
@@ -42,8 +48,18 @@ impl Topic {
             None => create(admin, wanted)?,
         };
         let partitions = partitions(admin, name)?;
-        let flush_messages = flush_messages(admin, name)?;
-        Ok(Self { name: name.clone(), partitions, flush_messages, is_new })
+        let is_told = |it: &ConfigEntry| {
+            let is_wanted = ALWAYS.contains(&&*it.name)
+                || wanted.configs.iter().any(|(name, _)| *name == it.name);
+            !it.sensitive && (is_wanted || it.source != ConfigSource::DefaultConfig)
+        };
+        let told = settings(admin, name)?.into_iter().filter(is_told);
+        let mut facts: BTreeMap<_, _> = told.filter_map(|it| Some((it.name, it.value?))).collect();
+        facts.insert("partitions".to_owned(), partitions.len().to_string());
+        facts.insert("replication.factor".to_owned(), partitions[0].replicas.len().to_string());
+        let flush_messages = facts.get("flush.messages").map_or(UNKNOWN, |it| it).to_owned();
+        let partitions = partitions.iter().map(|it| it.partition).collect();
+        Ok(Self { name: name.clone(), partitions, flush_messages, is_new, facts })
     }
 
     /// The durability mode in words.
@@ -72,30 +88,27 @@ fn create(admin: &mut Admin, wanted: &NewTopic) -> Result<bool> {
 }
 
 /// The broker that is asked may not have heard of a new topic yet.
-fn flush_messages(admin: &mut Admin, name: &str) -> Result<String> {
+fn settings(admin: &mut Admin, name: &str) -> Result<Vec<ConfigEntry>> {
     let (deadline, topic) = (Instant::now() + LEADERS_LIMIT, Resource::Topic(name.to_owned()));
     loop {
-        match admin.describe_configs(&topic, Some(&["flush.messages"])) {
+        match admin.describe_configs(&topic, None) {
             Err(error) if error.is_unknown_topic() && Instant::now() < deadline => {
                 thread::sleep(POLL_INTERVAL);
             }
             // The ACLs of a producer or a consumer do not include DescribeConfigs.
-            Err(error) if error.is_authorization_failure() => return Ok(UNKNOWN.to_owned()),
-            entries => {
-                let value = entries?.into_iter().find_map(|entry| entry.value);
-                return Ok(value.unwrap_or_else(|| UNKNOWN.to_owned()));
-            }
+            Err(error) if error.is_authorization_failure() => return Ok(Vec::new()),
+            entries => return entries,
         }
     }
 }
 
 /// All partitions, once each has a leader: brokers hear of a new topic one after another.
-fn partitions(admin: &mut Admin, name: &str) -> Result<Vec<i32>> {
+fn partitions(admin: &mut Admin, name: &str) -> Result<Vec<PartitionInfo>> {
     let deadline = Instant::now() + LEADERS_LIMIT;
     loop {
         let partitions = described(admin, name)?.map_or_else(Vec::new, |topic| topic.partitions);
         if !partitions.is_empty() && partitions.iter().all(|it| it.leader >= 0) {
-            return Ok(partitions.iter().map(|it| it.partition).collect());
+            return Ok(partitions);
         }
         if Instant::now() >= deadline {
             let text = format!(

@@ -69,6 +69,11 @@ impl Committer {
         Ok(Self { producer, limits, open: None, latency, last_commit: None, committing })
     }
 
+    /// Sets the level of gzip or zstd.
+    pub fn set_compression_level(&self, level: Option<i32>) {
+        self.producer.set_compression_level(level);
+    }
+
     /// The version of the transaction protocol in use.
     pub fn protocol_version(&self) -> i16 {
         self.producer.protocol_version()

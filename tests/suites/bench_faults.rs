@@ -77,8 +77,8 @@ fn a_hand_back_of_leadership_has_its_own_gap() {
     assert!(String::from_utf8_lossy(&output.stdout).contains(" at the hand-back\n"), "{output:?}");
     let read = |name| fs::read_to_string(out.path().join(name)).expect("a report");
     let csv = read("result.csv");
-    assert!(csv.contains(",fault_1_hand_back_gap_length_us\r\n"), "{csv}");
-    assert!(csv.ends_with(&format!(",{us}\r\n")), "{csv}");
+    assert!(csv.contains(",fault_1_hand_back_gap_length_us,target,"), "{csv}");
+    assert!(csv.contains(&format!(",{us},{},", target.name)), "{csv}");
     assert_eq!(read("report.html").contains("Handing leadership back stopped"), result.valid);
 }
 

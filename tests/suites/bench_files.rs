@@ -231,7 +231,7 @@ fn keys_that_change_no_load_are_named_and_ignored() {
     assert!(plain.notices().is_empty());
     for (rest, named) in [
         ("payloadFile: \"payload/1k.data\"", "ignoring payloadFile"),
-        ("useRandomizedPayloads: true\nrandomBytesRatio: 0.5", "Payloads, randomBytesRatio"),
+        ("randomizedPayloadPoolSize: 1000", "no load: randomizedPayloadPoolSize"),
         ("backlogDrainRatio: 1.0\nconsumerBacklogSizeGB: 0", "no load: backlogDrainRatio"),
         ("vendor:\n  topics: [7]\n  more: {producerRate: 1}", "no load: vendor"),
     ] {

@@ -203,6 +203,7 @@ fn a_sweep_has_each_point_and_a_replay_has_them_again() {
     let (first, _) = measure(out.path(), &["--targets=millrace+shards=1", "--vary=acks=0,all"]);
     let (second, _) = bench(again.path(), &["replay", out.path().to_str().expect("our own name")]);
     assert_eq!(first.manifest.scenario_toml, second.manifest.scenario_toml);
+    let is_valid = first.valid;
     for result in [first, second] {
         let points = result.targets.iter().map(|it| (&*it.name, &*it.client["acks"]));
         let expected = [("millrace+shards=1 acks=0", "0"), ("millrace+shards=1 acks=all", "all")];
@@ -210,7 +211,8 @@ fn a_sweep_has_each_point_and_a_replay_has_them_again() {
         result.targets.iter().for_each(|point| assert_all_delivered(point, 1));
     }
     let page = std::fs::read_to_string(out.path().join("report.html")).expect("a report");
-    assert!(page.contains("Throughput against latency") && page.contains("2. acks=all"));
+    assert!(page.contains("Best settings") || !is_valid, "an invalid point is no best point");
+    assert!(page.contains("2. acks=all"));
     assert!(failed(&["bench", "sweep", "small-latency"], "").contains("--vary"));
 }
 
@@ -223,6 +225,7 @@ fn a_bound_that_no_rate_keeps_has_no_knee() {
     let sent: Vec<u64> = result.targets.iter().map(|it| it.delivery.sent).collect();
     assert_eq!((sent, result.knees[0].records_per_s), (vec![2_000, 2_000, 1_000, 1_000], None));
     assert!(String::from_utf8_lossy(&output.stdout).contains("at no rate"));
+    assert_eq!(output.status.code(), Some(4), "a missed limit");
 }
 
 #[test]

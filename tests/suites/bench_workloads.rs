@@ -13,37 +13,37 @@ use tempfile::TempDir;
 const SHORT: [&str; 2] = ["--duration=1s", "--warmup=0"];
 
 /// A broker, and a folder for files and results.
-struct Bench {
-    broker: Broker,
+pub(crate) struct Bench {
+    pub(crate) broker: Broker,
     folder: TempDir,
 }
 
 impl Bench {
-    fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let broker = Broker::start(Options::default().with_shards(1));
         Self { broker, folder: fresh_folder("bench") }
     }
 
-    fn path(&self, name: &str) -> String {
+    pub(crate) fn path(&self, name: &str) -> String {
         self.folder.path().join(name).to_str().expect("our own name").to_owned()
     }
 
-    fn save(&self, name: &str, text: &str) -> String {
+    pub(crate) fn save(&self, name: &str, text: &str) -> String {
         fs::write(self.path(name), text).expect("the folder is ours");
         self.path(name)
     }
 
-    fn text(&self, name: &str) -> String {
+    pub(crate) fn text(&self, name: &str) -> String {
         fs::read_to_string(self.path(name)).expect(name)
     }
 
     /// Runs a short load on the broker, with the results in `out`.
-    fn run(&self, arguments: &[&str]) -> (RunResult, Output) {
+    pub(crate) fn run(&self, arguments: &[&str]) -> (RunResult, Output) {
         let server = format!("--bootstrap-server={}", self.broker.bootstrap());
         self.command("out", &[&["run", &server], &SHORT[..], arguments].concat())
     }
 
-    fn command(&self, out: &str, arguments: &[&str]) -> (RunResult, Output) {
+    pub(crate) fn command(&self, out: &str, arguments: &[&str]) -> (RunResult, Output) {
         let output = run(&[&["bench"], arguments, &["--out", &self.path(out)]].concat(), "");
         // A busy host may miss the schedule, which is exit code 3.
         assert!(matches!(output.status.code(), Some(0 | 3)), "{output:?}");
@@ -61,7 +61,7 @@ impl Bench {
     }
 }
 
-fn assert_delivered(result: &RunResult, records: u64, delivered_bytes: u64) {
+pub(crate) fn assert_delivered(result: &RunResult, records: u64, delivered_bytes: u64) {
     let all =
         Delivery { sent: records, acknowledged: records, delivered_bytes, ..Delivery::default() };
     assert_eq!(result.targets[0].delivery, all, "{:?}", result.invalid_reason);

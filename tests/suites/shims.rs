@@ -185,6 +185,62 @@ fn loads_send_the_values_that_they_are_given() {
 }
 
 #[test]
+fn the_producers_perf_test_takes_a_warm_up_keys_a_seed_and_a_level() {
+    let day = Day::begin();
+    let send = |topic: &str, more: &str| {
+        let flags =
+            format!("--topic {topic} --num-records 300 --record-size 1000 --throughput -1 {more}");
+        day.done("kafka-producer-perf-test.sh", &flags.split(' ').collect::<Vec<_>>(), "")
+    };
+    let printed = send("warm", "--warmup-records 100");
+    let lines: Vec<&str> = printed.lines().collect();
+    assert!(lines[0].starts_with("Warmup first 100 records."), "{printed}");
+    assert!(lines[lines.len() - 2].starts_with("300 records sent, "), "{printed}");
+    assert!(lines[lines.len() - 1].starts_with("200 steady state records sent, "), "{printed}");
+
+    let keyed = |topic: &str, seed: u8| {
+        send(
+            topic,
+            &format!("--key-distribution random --record-key-range 10 --random-seed {seed}"),
+        );
+        day.read(topic, "300", &["--property", "print.key=true"])
+    };
+    let [one, again, other] = [("a", 7), ("b", 7), ("c", 8)].map(|it| keyed(it.0, it.1));
+    assert!(one == again && one != other);
+    let keys: BTreeSet<_> =
+        one.lines().filter_map(|it| it.split('\t').next()?.parse().ok()).collect();
+    assert_eq!(keys, (0..10).collect::<BTreeSet<u8>>());
+
+    let stored = |topic: &str, level: i8| {
+        let settings =
+            format!("compression.type=zstd compression.zstd.level={level} linger.ms=9000");
+        send(topic, &format!("--producer-props {settings}"));
+        let dirs = day.done("kafka-log-dirs.sh", &["--describe", "--topic-list", topic], "");
+        let size = dirs.split("\"size\":").nth(1).and_then(|it| it.split(',').next());
+        size.and_then(|it| it.parse::<f64>().ok()).expect(&dirs) / 300_000.0
+    };
+    // Kafka 4.4's tool stores 0.61. A negative level does no entropy coding, which letters need.
+    let (usual, fastest) = (stored("usual", 5), stored("fastest", -5));
+    assert!((0.58..0.64).contains(&usual) && fastest > 0.9, "{usual} {fastest}");
+}
+
+#[test]
+fn the_latency_of_round_trips_is_printed_for_both_forms_of_arguments() {
+    let day = Day::begin();
+    let flags = "--topic t --num-records 5 --producer-acks 1 --record-size 9 --record-key-size 3 \
+                 --num-headers 2 --record-header-key-size 4 --record-header-size -1";
+    let named = day.done("kafka-e2e-latency.sh", &flags.split(' ').collect::<Vec<_>>(), "");
+    assert!(named.starts_with("Topic \"t\" does not exist."), "{named}");
+    let output =
+        run(&["kafka-e2e-latency.sh", &day.broker.bootstrap(), "t", "20", "all", "100"], "");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    let starts: Vec<_> = printed.lines().filter_map(|it| it.split([':', '\t']).next()).collect();
+    assert_eq!(starts, ["0", "Avg latency", "Percentiles"], "{output:?}");
+    assert_eq!(day.done("kafka-get-offsets.sh", &["--topic", "t"], ""), "t:0:25\n");
+    assert!(failed(&["kafka-e2e-latency.sh", "t", "20"], "").contains("HOST:PORT TOPIC RECORDS"));
+}
+
+#[test]
 fn a_load_goes_on_where_its_group_is() {
     let day = Day::begin();
     let read = |arguments: &[&str]| {

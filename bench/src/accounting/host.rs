@@ -2,7 +2,7 @@
 //!
 //! A fact that cannot be found is left out: a result without it is still a result.
 
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{collections::BTreeMap, fs, os::unix::fs::MetadataExt, path::Path};
 
 /// Files with one fact each.
 const FILES: [(&str, &str); 5] = [
@@ -55,6 +55,26 @@ pub fn file_system(pid: u32, path: &str) -> Option<String> {
     let above = mounts.filter(|it| it.len() > 3 && path.starts_with(it[1].replace("\\040", " ")));
     let nearest = above.max_by_key(|it| it[1].len())?;
     Some(format!("{} on {} ({})", nearest[2], nearest[0], nearest[3]))
+}
+
+/// The name, model, size and write cache of the disk on which the process `pid` finds `path`.
+pub(crate) fn disk(pid: u32, path: &str) -> Option<String> {
+    let base = if path.starts_with('/') { "root" } else { "cwd" };
+    let device = fs::metadata(format!("/proc/{pid}/{base}/{path}")).ok()?.dev();
+    let (major, minor) = ((device >> 8) & 0xfff, (device & 0xff) | ((device >> 12) & 0xfff00));
+    let mut folder = fs::canonicalize(format!("/sys/dev/block/{major}:{minor}")).ok()?;
+    if folder.join("partition").exists() {
+        folder.pop();
+    }
+    let read = |name| fs::read_to_string(folder.join(name)).ok().map(|it| it.trim().to_owned());
+    let sectors = read("size").and_then(|it| it.parse::<f64>().ok());
+    let facts = [
+        Some(folder.file_name()?.display().to_string()),
+        read("device/model"),
+        sectors.map(|it| format!("{:.0} GB", it * 512e-9)),
+        read("queue/write_cache").map(|it| it + " cache"),
+    ];
+    Some(facts.into_iter().flatten().collect::<Vec<_>>().join(", "))
 }
 
 /// The value of the first line `name : value`.

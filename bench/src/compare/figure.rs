@@ -6,7 +6,10 @@ use super::interval;
 use crate::{
     bootstrap,
     report::units,
-    result::{BacklogFigure, Estimate, RepetitionFigures, TargetFigures},
+    result::{
+        BacklogFigure, Delivery, Estimate, FaultFigures, FaultKind, RepetitionFigures,
+        TargetFigures,
+    },
     spread::Spread,
 };
 
@@ -124,6 +127,101 @@ const BACKLOG_FIGURES: [Figure; 2] = [
     },
 ];
 
+/// What is also compared if both runs have transactions or faults.
+const FURTHER_FIGURES: [Figure; 6] = [
+    Figure {
+        name: "commits/s",
+        key: "commits_per_s",
+        more_is_worse: false,
+        whole: |it| it.commits_per_s,
+        each: |target| each(target, |it| it.commits_per_s),
+        format: units::number,
+    },
+    Figure {
+        name: "commit p99",
+        key: "commit_p99_us",
+        more_is_worse: true,
+        whole: |it| it.commit_latency_us.as_ref()?.p99,
+        each: |target| each(target, |it| it.commit_p99_us),
+        format: units::duration,
+    },
+    gap::<0>("gap after a kill"),
+    gap::<1>("gap in a pause"),
+    gap::<2>("gap in a restart"),
+    Figure {
+        name: "gap at a hand-back",
+        key: "",
+        more_is_worse: true,
+        whole: |it| longest(&gaps(it, |it| Some(it.hand_back?.length_us))),
+        each: |it| gaps(it, |it| Some(it.hand_back?.length_us)),
+        format: units::duration,
+    },
+];
+
+/// The longest time without acknowledgements in the faults of kind `FaultKind::ALL[KIND]`.
+const fn gap<const KIND: usize>(name: &'static str) -> Figure {
+    fn each<const KIND: usize>(target: &TargetFigures) -> Vec<Option<f64>> {
+        gaps(target, |it| {
+            Some(it.longest_gap.filter(|_| it.kind == FaultKind::ALL[KIND])?.length_us)
+        })
+    }
+    Figure {
+        name,
+        key: "",
+        more_is_worse: true,
+        whole: |it| longest(&each::<KIND>(it)),
+        each: each::<KIND>,
+        format: units::duration,
+    }
+}
+
+/// The longest gap of each repetition.
+fn gaps(target: &TargetFigures, of: fn(&FaultFigures) -> Option<f64>) -> Vec<Option<f64>> {
+    let repetitions = target.faults.chunk_by(|one, next| one.repetition == next.repetition);
+    repetitions.map(|faults| faults.iter().filter_map(of).reduce(f64::max)).collect()
+}
+
+fn longest(gaps: &[Option<f64>]) -> Option<f64> {
+    gaps.iter().flatten().copied().reduce(f64::max)
+}
+
+/// The counts of the delivery check that either run has. They are compared as shares of the sent
+/// records. One that was 0 before is worse by any threshold.
+pub(super) fn delivery(
+    before: &TargetFigures,
+    after: &TargetFigures,
+    threshold: f64,
+) -> Vec<Change> {
+    let counts = |it: Delivery| {
+        [
+            ("lost", it.lost),
+            ("duplicated", it.duplicated),
+            ("reordered", it.reordered),
+            ("failed", it.failed),
+        ]
+    };
+    let change = |((figure, earlier), (_, later)): ((&'static str, u64), (&str, u64))| {
+        let share =
+            |count: u64, target: &TargetFigures| count as f64 / target.delivery.sent.max(1) as f64;
+        let verdict = match share(later, after) / share(earlier, before) {
+            ratio if ratio > 1.0 + threshold => Verdict::Worse,
+            ratio if ratio < 1.0 - threshold => Verdict::Better,
+            _ => Verdict::Same,
+        };
+        let (target, before, after) = (after.name.clone(), earlier as f64, later as f64);
+        (earlier > 0 || later > 0).then_some(Change {
+            target,
+            figure,
+            before,
+            after,
+            interval: None,
+            verdict,
+            format: units::whole,
+        })
+    };
+    counts(before.delivery).into_iter().zip(counts(after.delivery)).filter_map(change).collect()
+}
+
 fn each(target: &TargetFigures, pick: fn(&RepetitionFigures) -> Option<f64>) -> Vec<Option<f64>> {
     target.repetitions.iter().map(pick).collect()
 }
@@ -147,7 +245,10 @@ pub(super) fn changes(
 ) -> impl Iterator<Item = Change> {
     let has_backlog = before.has_backlog() || after.has_backlog();
     let figures: &[Figure] = if has_backlog { &BACKLOG_FIGURES } else { &FIGURES };
-    let changes = figures.iter().filter_map(move |it| it.change(before, after, threshold));
+    let changes = figures
+        .iter()
+        .chain(&FURTHER_FIGURES)
+        .filter_map(move |it| it.change(before, after, threshold));
     changes.collect::<Vec<_>>().into_iter()
 }
 

@@ -51,9 +51,20 @@ impl Comparison {
                     .to_owned(),
             );
         }
+        if earlier.advice.is_some() || later.advice.is_some() {
+            return Err(
+                "explorations choose their own loads; compare runs of the recommended settings"
+                    .to_owned(),
+            );
+        }
         let pairs = pairs(earlier, later)?;
         let mut notes = other_settings(earlier, later);
-        let mut changes = Vec::new();
+        for (which, run) in [("first", earlier), ("second", later)] {
+            notes.extend(
+                run.cut_short.as_ref().map(|it| format!("the {which} run is partial: {it}")),
+            );
+        }
+        let (mut changes, mut lacks_range) = (Vec::new(), false);
         for (one, other) in pairs {
             let (before, after) = (&one.durability, &other.durability);
             if before != after {
@@ -62,12 +73,16 @@ impl Comparison {
                     other.name
                 ));
             }
-            changes.extend(figure::changes(one, other, threshold));
+            changes.extend(
+                figure::changes(one, other, threshold)
+                    .inspect(|it| lacks_range |= it.interval.is_none()),
+            );
+            changes.extend(figure::delivery(one, other, threshold));
         }
         if changes.is_empty() {
             return Err("the runs have no metric in common".to_owned());
         }
-        if changes.iter().any(|it| it.interval.is_none()) {
+        if lacks_range {
             notes.push(
                 "metrics without a range have fewer than 3 repetitions, so their changes may be \
                  noise"

@@ -10,7 +10,7 @@ impl Change {
     /// The change in percent of the earlier value, as `+25 %`.
     #[must_use]
     pub fn percent(&self) -> String {
-        percent(self.after / self.before)
+        if self.before == 0.0 { "new".to_owned() } else { percent(self.after / self.before) }
     }
 
     fn range(&self) -> String {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::result::{Latency, Manifest, RepetitionFigures};
+use crate::result::{Delivery, FaultFigures, Gap, Latency, Manifest, RepetitionFigures};
 
 /// A run of one target with this p99 in each repetition.
 fn run(p99s_us: &[f64]) -> RunFigures {
@@ -102,4 +102,22 @@ fn other_settings_and_another_durability_are_told() {
             "millrace: the durability changed from flushed to in memory",
         ]
     );
+}
+
+#[test]
+fn delivery_fault_gaps_and_commits_are_compared() {
+    let with = |duplicated, us: f64| {
+        let mut run = run(&[100.0]);
+        let (target, longest_gap) =
+            (&mut run.targets[0], Some(Gap { length_us: us, ..Gap::default() }));
+        target.delivery = Delivery { sent: 1_000, duplicated, reordered: 5, ..Delivery::default() };
+        target.faults = vec![FaultFigures { longest_gap, ..FaultFigures::default() }];
+        target.commit_latency_us = Some(Latency { p99: Some(us), ..Latency::default() });
+        run
+    };
+    let comparison =
+        Comparison::between(&with(0, 10.0), &with(1, 20.0), 0.1).expect("of one scenario");
+    let worse: Vec<_> =
+        comparison.worse().map(|it| format!("{} {}", it.figure, it.percent())).collect();
+    assert_eq!(worse, ["commit p99 +100 %", "gap after a kill +100 %", "duplicated new"]);
 }

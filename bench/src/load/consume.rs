@@ -286,5 +286,6 @@ pub fn drain(load: &Load, topic: Topic, progress: Option<Progress>) -> Result<Re
         own: used_between(own, Usage::own()),
         first_error: None,
         commits: None,
+        steady: None,
     })
 }

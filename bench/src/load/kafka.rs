@@ -4,9 +4,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::{
     Mode,
-    report::{Report, count_as_f64, per_second},
+    report::{Report, Sent, count_as_f64, per_second},
 };
-use crate::{calendar, latency::Quantiles};
+use crate::calendar;
 
 /// What Kafka's tools call a MB.
 pub(super) const MIB: f64 = 1_048_576.0;
@@ -33,7 +33,14 @@ impl Report {
                 let warning = self.timeout_warning().unwrap_or_default();
                 format!("{names}{warning}{}\n", self.consumed(end))
             }
-            (_, Some(latency)) => format!("{}\n", self.produced(&latency)),
+            (_, Some(latency)) => {
+                let all =
+                    Self::produced("", &Sent { bytes: self.bytes, elapsed: self.elapsed, latency });
+                all + &self
+                    .steady
+                    .map(|it| Self::produced(" steady state", &it))
+                    .unwrap_or_default()
+            }
         }
     }
 
@@ -70,14 +77,14 @@ impl Report {
         table
     }
 
-    fn produced(&self, latency: &Quantiles) -> String {
+    fn produced(kind: &str, Sent { bytes, elapsed, latency }: &Sent) -> String {
         let ms = |latency: Duration| latency.as_secs_f64() * 1e3;
         format!(
-            "{} records sent, {:.6} records/sec ({:.2} MB/sec), {:.2} ms avg latency, {:.2} ms max \
-             latency, {} ms 50th, {} ms 95th, {} ms 99th, {} ms 99.9th.",
-            self.records,
-            per_second(self.records, self.elapsed),
-            per_second(self.bytes, self.elapsed) / MIB,
+            "{}{kind} records sent, {:.6} records/sec ({:.2} MB/sec), {:.2} ms avg latency, {:.2} ms \
+             max latency, {} ms 50th, {} ms 95th, {} ms 99th, {} ms 99.9th.\n",
+            latency.count,
+            per_second(latency.count, *elapsed),
+            per_second(*bytes, *elapsed) / MIB,
             ms(latency.mean),
             ms(latency.max),
             latency.p50.as_millis(),

@@ -30,7 +30,7 @@ pub use progress::Progress;
 pub use report::Report;
 
 use crate::{
-    payload, quantity, queue, security,
+    compression, payload, quantity, queue, security,
     settings::{first_broken, setting},
     topic::Topic,
 };
@@ -137,6 +137,67 @@ pub struct Load {
     pub broker_pid: Option<u32>,
 }
 
+/// How the keys of a load are chosen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum KeyDistribution {
+    /// No keys
+    #[default]
+    None,
+    /// 0, 1, 2 and so on in turn
+    Range,
+    /// At random
+    Random,
+}
+
+/// Further options of a [`Load`], which Kafka's producer perf test has.
+#[derive(Clone, Copy, Debug, Default, Args)]
+#[non_exhaustive]
+pub struct PerfOptions {
+    /// With --as-kafka, also print the figures without so many first records of --records
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = quantity::count)]
+    pub warmup_records: u64,
+    /// How keys are chosen; they are numbers as text
+    #[arg(long, value_enum, default_value = "none", ignore_case = true)]
+    pub key_distribution: KeyDistribution,
+    /// Number of distinct keys, for --key-distribution
+    #[arg(long, value_name = "N", value_parser = quantity::count)]
+    pub record_key_range: Option<u64>,
+    /// Seed of random keys and values
+    #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true)]
+    pub random_seed: i64,
+    /// Whether values are random capital letters, as in Kafka's tool, and the output is Kafka's.
+    #[arg(skip)]
+    pub is_as_kafka: bool,
+}
+
+impl PerfOptions {
+    fn validate(&self, load: &Load) -> Result<()> {
+        let has_keys = self.key_distribution != KeyDistribution::None;
+        first_broken(&[
+            (
+                self.warmup_records == 0 || self.is_as_kafka,
+                "--warmup-records needs --as-kafka; use --warmup",
+            ),
+            (
+                self.warmup_records == 0 || load.records.is_some_and(|it| it > self.warmup_records),
+                "--warmup-records must be fewer than the number of records",
+            ),
+            (self.record_key_range != Some(0), "--record-key-range must be above 0"),
+            (
+                has_keys == self.record_key_range.is_some(),
+                "--key-distribution range or random and --record-key-range need each other",
+            ),
+        ])
+    }
+}
+
+/// Whether a load takes the producer setting `name`, although `ProducerConfig` lacks it.
+#[must_use]
+pub fn is_compression_level(name: &str) -> bool {
+    compression::is_level(name)
+}
+
 impl Load {
     /// Runs the load.
     ///
@@ -152,12 +213,21 @@ impl Load {
     /// # Errors
     /// As for [`Self::run`].
     pub fn run_with_progress(&self, progress: Option<Progress>) -> Result<Report> {
+        self.run_with(PerfOptions::default(), progress)
+    }
+
+    /// As [`Self::run_with_progress`], with further options.
+    ///
+    /// # Errors
+    /// As for [`Self::run`].
+    pub fn run_with(&self, options: PerfOptions, progress: Option<Progress>) -> Result<Report> {
         self.validate()?;
+        options.validate(self)?;
         let config = self.producer_config()?;
         let topic = self.topic()?;
         match self.mode {
             Mode::Consume => consume::drain(self, topic, progress),
-            Mode::Produce | Mode::Both => produce::run(self, config, topic, progress),
+            Mode::Produce | Mode::Both => produce::run(self, options, config, topic, progress),
         }
     }
 
@@ -264,17 +334,52 @@ impl Load {
         config.max_request_size = config.max_request_size.max(self.batch_size + 1024);
         for property in &self.producer_property {
             let (name, value) = setting("--producer-property", property)?;
-            if !ClientSecurity::is_setting(name) && !transactions.set_if_known(name, value)? {
+            if !ClientSecurity::is_setting(name)
+                && !compression::is_level(name)
+                && !transactions.set_if_known(name, value)?
+            {
                 config.set(name, value)?;
             }
         }
         config.validate()?;
+        compression::level(&config, &self.producer_property)?;
         if self.has_transaction_flag() {
             let given = self.transactional_id.clone().or(transactions.transactional_id.take());
             let random = || format!("performance-producer-{:08x}", payload::new_run());
             transactions.transactional_id = Some(given.unwrap_or_else(random));
         }
         Ok((config, transactions))
+    }
+
+    /// The value of a producer setting: the last property of that `name`, or else its `flag`.
+    fn producer_value(&self, name: &str, flag: &dyn ToString) -> String {
+        let property = self
+            .producer_property
+            .iter()
+            .filter_map(|it| it.split_once('='))
+            .rfind(|it| it.0 == name);
+        property.map_or_else(|| flag.to_string(), |it| it.1.to_owned())
+    }
+
+    /// A line for each producer setting that does not have the effect that it asks for.
+    #[must_use]
+    pub fn notices(&self) -> Vec<String> {
+        let flags = [
+            ("acks", self.acks.clone(), "all"),
+            ("linger.ms", self.linger_ms.to_string(), "5"),
+            ("batch.size", self.batch_size.to_string(), "16384"),
+            ("compression.type", self.compression_type.clone(), "none"),
+        ];
+        let conflict = |(name, flag, default): (&str, String, &str)| {
+            let value = self.producer_value(name, &flag);
+            (flag != default && flag != value)
+                .then(|| format!("the producer property {name}={value} wins over {name}={flag}"))
+        };
+        flags
+            .into_iter()
+            .filter_map(conflict)
+            .chain(compression::ignored_level(&self.producer_property))
+            .collect()
     }
 
     fn warmup(&self) -> Duration {

@@ -16,14 +16,14 @@ use millrace_net::client::{
 };
 
 use super::{
-    Load, Mode,
+    Load, Mode, PerfOptions,
     consume::Tail,
     latency::Latency,
     progress::{Progress, SentWindow},
-    report::{Punctuality, Report, count_as_f64},
+    report::{self, Punctuality, Report, count_as_f64},
     schedule::{Next, Schedule},
     sender::Sender,
-    values::Values,
+    values::{self, Values},
 };
 use crate::{
     accounting::process::Usage,
@@ -46,6 +46,8 @@ struct Acknowledged {
     /// When the last one came, in ns since the start.
     last_ns: AtomicU64,
     window: Option<Mutex<SentWindow>>,
+    /// The same for the records after `--warmup-records`.
+    steady: Option<Box<Self>>,
 }
 
 /// What was handed to the producer.
@@ -54,6 +56,8 @@ struct Sent {
     late: u64,
     lateness: Latency,
     at_warmup: Snapshot,
+    /// When the first record after `--warmup-records` was due.
+    steady_from: Duration,
 }
 
 /// Both processes and the clock at one moment.
@@ -77,6 +81,7 @@ impl Snapshot {
 /// Runs the load with a producer, and a consumer behind it if asked for.
 pub fn run(
     load: &Load,
+    options: PerfOptions,
     config: (ProducerConfig, TransactionConfig),
     topic: Topic,
     progress: Option<Progress>,
@@ -87,7 +92,7 @@ pub fn run(
         return Err(ClientError::invalid(format!("--broker-pid {pid}: no such process")));
     }
     let run = new_run();
-    let values = Values::of(load, run)?;
+    let values = Values::of(load, options, run)?;
     let schedule = Schedule::of(load);
     let mut producer = Sender::connect(load, config)?;
     let tail = match load.mode {
@@ -95,12 +100,20 @@ pub fn run(
         Mode::Produce | Mode::Consume => None,
     };
     let window = progress.map(|progress| SentWindow::new(progress, load.warmup()));
-    let acknowledged = Arc::new(Acknowledged::new(window));
+    let steady = (options.warmup_records > 0).then(|| Box::new(Acknowledged::new(None)));
+    let acknowledged = Arc::new(Acknowledged { steady, ..Acknowledged::new(window) });
+    if let Some(progress) = progress.filter(|_| options.warmup_records > 0) {
+        progress.say(&format!(
+            "Warmup first {} records. Steady state results will print after the complete test \
+             summary.",
+            options.warmup_records
+        ));
+    }
     let start = Instant::now();
     if let Some(tail) = &tail {
         tail.begin(start);
     }
-    let sent = send_all(load, &mut producer, schedule, values, start, &acknowledged);
+    let sent = send_all((load, options), &mut producer, schedule, values, start, &acknowledged);
     let since = sent.as_ref().map_or(start, |sent| start + sent.at_warmup.elapsed);
     let commits = producer.finish(since);
     let end = Snapshot::take(load, start);
@@ -112,7 +125,7 @@ pub fn run(
 }
 
 fn send_all(
-    load: &Load,
+    (load, options): (&Load, PerfOptions),
     producer: &mut Sender,
     schedule: Schedule,
     mut values: Values,
@@ -124,6 +137,7 @@ fn send_all(
         late: 0,
         lateness: Latency::new(),
         at_warmup: Snapshot::take(load, start),
+        steady_from: Duration::ZERO,
     };
     for number in 0.. {
         let Next::Due(due) = schedule.next(number, sent.measured, start.elapsed()) else { break };
@@ -140,16 +154,30 @@ fn send_all(
                 sent.lateness.record(late);
             }
         }
+        let is_steady = sent.measured > options.warmup_records;
+        if sent.measured == options.warmup_records + 1 {
+            sent.steady_from = due;
+        }
+        let key = values::key(options, number);
+        let key = key.as_ref().map(String::as_bytes);
         let told = acknowledged.clone();
         let value = values.next(Stamp { producer: 0, sequence: number, due });
         let bytes = value.len() as u64;
-        let record =
-            ProducerRecord { topic: &load.topic, value: Some(value), ..ProducerRecord::default() };
+        let record = ProducerRecord {
+            topic: &load.topic,
+            key,
+            value: Some(value),
+            ..ProducerRecord::default()
+        };
         producer.send(
             &record,
             Box::new(move |result| {
                 if is_measured {
-                    told.take(start, due, bytes, result.err());
+                    let steady = told.steady.as_deref().filter(|_| is_steady);
+                    steady
+                        .into_iter()
+                        .chain([&*told])
+                        .for_each(|it| it.take(start, due, bytes, result.as_ref().err()));
                 }
             }),
             is_measured,
@@ -168,10 +196,11 @@ impl Acknowledged {
             first_error: Mutex::new(None),
             last_ns: AtomicU64::new(0),
             window: window.map(Mutex::new),
+            steady: None,
         }
     }
 
-    fn take(&self, start: Instant, due: Duration, bytes: u64, error: Option<ClientError>) {
+    fn take(&self, start: Instant, due: Duration, bytes: u64, error: Option<&ClientError>) {
         let now = start.elapsed();
         if let Some(error) = error {
             self.failed.fetch_add(1, Ordering::Relaxed);
@@ -223,6 +252,11 @@ fn report(
         own: used_between(sent.at_warmup.own, end.own),
         first_error,
         commits: None,
+        steady: acknowledged.steady.as_ref().map(|it| report::Sent {
+            bytes: it.bytes.load(Ordering::Relaxed),
+            elapsed: last.saturating_sub(sent.steady_from),
+            latency: it.latency.quantiles(),
+        }),
     }
 }
 

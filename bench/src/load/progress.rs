@@ -28,6 +28,10 @@ impl Progress {
     pub fn new(interval: Duration, has_header: bool, print: fn(&str)) -> Self {
         Self { interval, has_header, print }
     }
+
+    pub(super) fn say(&self, line: &str) {
+        (self.print)(line);
+    }
 }
 
 /// The records that were acknowledged since the last line. Times count from the start of the load.

@@ -36,6 +36,14 @@ pub struct Commits {
     pub elapsed: Duration,
 }
 
+/// Some acknowledged records.
+#[derive(Clone, Copy, Debug)]
+pub struct Sent {
+    pub bytes: u64,
+    pub elapsed: Duration,
+    pub latency: Quantiles,
+}
+
 /// The figures of a run, warm-up left out.
 #[derive(Clone, Debug)]
 pub struct Report {
@@ -56,6 +64,8 @@ pub struct Report {
     pub(super) own: Option<Usage>,
     pub(super) first_error: Option<String>,
     pub(super) commits: Option<Commits>,
+    /// The records after `--warmup-records`, if there were any before.
+    pub(super) steady: Option<Sent>,
 }
 
 impl Report {
@@ -113,10 +123,10 @@ impl Report {
             "{mode}, warm-up {} s, {} B, acks={}, linger.ms={}, batch.size={}, compression.type={}",
             load.warmup,
             self.bytes.checked_div(self.records).unwrap_or(load.record_size as u64),
-            load.acks,
-            load.linger_ms,
-            load.batch_size,
-            load.compression_type,
+            load.producer_value("acks", &load.acks),
+            load.producer_value("linger.ms", &load.linger_ms),
+            load.producer_value("batch.size", &load.batch_size),
+            load.producer_value("compression.type", &load.compression_type),
         )
     }
 }

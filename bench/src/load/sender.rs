@@ -13,7 +13,10 @@ use millrace_net::client::{
 };
 
 use super::{Load, report::Commits};
-use crate::transactions::{CommitAfter, Committer};
+use crate::{
+    compression,
+    transactions::{CommitAfter, Committer},
+};
 
 /// A connected producer.
 pub enum Sender {
@@ -30,15 +33,18 @@ impl Sender {
         (config, transactions): (ProducerConfig, TransactionConfig),
     ) -> Result<Self> {
         let security = load.producer_security()?;
+        let level = compression::level(&config, &load.producer_property)?;
         if transactions.transactional_id.is_none() {
             let producer = Producer::connect_secured(config, &security)?;
             producer.partitions(&load.topic)?;
+            producer.set_compression_level(level);
             return Ok(Self::Plain(producer));
         }
         let (records, duration_ms) = (load.transaction_records, load.transaction_duration_ms);
         let limits = CommitAfter::new(records.unwrap_or(0), duration_ms.unwrap_or(0));
         let committer =
             Committer::connect(config, &transactions, &security, limits, &[&load.topic])?;
+        committer.set_compression_level(level);
         Ok(Self::Transactional(Box::new(committer)))
     }
 

@@ -5,19 +5,23 @@ use std::ops::Range;
 use millrace_engine::text::{self, FileKind};
 use millrace_net::client::error::{ClientError, Result};
 
-use super::Load;
+use super::{KeyDistribution, Load, Mode, PerfOptions};
 use crate::{
     payload::{MIN_BYTES, Payload, Stamp},
     random::Random,
+    records::append_letters,
 };
+
+/// The most letters that values are cut from. They far exceed a batch, so that none repeats in it.
+const LETTERS_MAX: usize = 8 << 20;
 
 /// Where values come from.
 #[derive(Debug)]
 pub enum Values {
     /// A stamp and noise.
     Stamped(Payload),
-    /// Random capital letters, as Kafka's tool sends, in a value that is too short for a stamp.
-    Letters(Vec<u8>, Random),
+    /// Random capital letters, as Kafka's tool sends, and the part that was the last value.
+    Letters(Vec<u8>, Range<usize>),
     /// Any of these parts of the text, of which there is at least one.
     Drawn(String, Vec<Range<usize>>, Random),
     /// The number of the record; this is the last.
@@ -26,13 +30,25 @@ pub enum Values {
 
 impl Values {
     /// Those that `load` asks for, in the run `run`.
-    pub fn of(load: &Load, run: u32) -> Result<Self> {
+    pub fn of(load: &Load, options: PerfOptions, run: u32) -> Result<Self> {
+        let mut random = Random::new(options.random_seed.cast_unsigned());
         if load.payload_monotonic {
             return Ok(Self::Counted(String::new()));
         }
         let Some(path) = &load.payload_file else {
-            if load.record_size < MIN_BYTES {
-                return Ok(Self::Letters(vec![0; load.record_size], Random::new(run.into())));
+            if load.record_size < MIN_BYTES || options.is_as_kafka && load.mode == Mode::Produce {
+                let records = load
+                    .records
+                    .and_then(|it| usize::try_from(it).ok())
+                    .filter(|_| load.warmup == 0);
+                let needed = records.map_or(LETTERS_MAX, |it| it.saturating_mul(load.record_size));
+                let mut letters = Vec::new();
+                append_letters(
+                    needed.min(LETTERS_MAX) + load.record_size,
+                    &mut random,
+                    &mut letters,
+                );
+                return Ok(Self::Letters(letters, 0..load.record_size));
             }
             return Ok(Self::Stamped(Payload::new(run, load.record_size)));
         };
@@ -50,16 +66,17 @@ impl Values {
             part
         });
         let parts = parts.collect();
-        Ok(Self::Drawn(text, parts, Random::new(run.into())))
+        Ok(Self::Drawn(text, parts, random))
     }
 
     /// The value of the record that `stamp` describes.
     pub fn next(&mut self, stamp: Stamp) -> &[u8] {
         match self {
             Self::Stamped(payload) => payload.next(stamp),
-            Self::Letters(value, random) => {
-                value.fill_with(|| b'A' + u8::try_from(random.draw() % 26).expect("below 26"));
-                value
+            Self::Letters(letters, last) => {
+                let start = if last.end + last.len() > letters.len() { 0 } else { last.end };
+                *last = start..start + last.len();
+                &letters[last.clone()]
             }
             Self::Drawn(text, parts, random) => {
                 let at = usize::try_from(random.draw() % parts.len() as u64);
@@ -71,6 +88,18 @@ impl Values {
             }
         }
     }
+}
+
+/// The key of record `number`, as text.
+pub fn key(options: PerfOptions, number: u64) -> Option<String> {
+    let drawn = match options.key_distribution {
+        KeyDistribution::None => return None,
+        KeyDistribution::Range => number,
+        KeyDistribution::Random => {
+            Random::new(Random::new(options.random_seed.cast_unsigned()).draw() ^ number).draw()
+        }
+    };
+    Some(drawn.checked_rem(options.record_key_range?)?.to_string())
 }
 
 /// Kafka's tool takes a regular expression, so scripts write `\|` for a bar. `None` for what is

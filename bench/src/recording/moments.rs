@@ -1,7 +1,7 @@
 //! When some of the records passed a place, so that two places can be held against each other.
 //!
-//! Every [`STRIDE`]th record of each producer is kept: which ones does not depend on how long they
-//! took, so the distribution is that of all, and a run of a hundred million takes a few dozen MB.
+//! Every [`STRIDE`]th record of each producer is kept, and the stride doubles whenever the memory
+//! is used up. The choice does not depend on how long a record took, so the sample is unbiased.
 
 use std::{num::NonZeroU64, time::Duration};
 
@@ -15,38 +15,69 @@ use crate::{
 /// One record in so many is kept.
 const STRIDE: u64 = 16;
 
+/// The most places of all producers together.
+const PLACES_MAX: usize = 1 << 17;
+
 /// Times in nanoseconds, 1 at least, by producer and place in its order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Moments {
     producers: Vec<Vec<Option<NonZeroU64>>>,
+    /// How often the stride has been doubled.
+    doublings: u32,
+    /// The total length of `producers`.
+    places: usize,
 }
 
 impl Moments {
     /// Notes a record that passes now.
     pub fn note(&mut self, stamp: Stamp, now: Duration) {
-        if !stamp.sequence.is_multiple_of(STRIDE) {
+        let stride = STRIDE << self.doublings;
+        if stamp.sequence & (stride - 1) == 0 {
+            let producer = usize::try_from(stamp.producer).expect("there are few producers");
+            self.keep(producer, stamp.sequence, NonZeroU64::new(nanoseconds(now).max(1)));
+        }
+    }
+
+    fn keep(&mut self, producer: usize, sequence: u64, time: Option<NonZeroU64>) {
+        let stride = STRIDE << self.doublings;
+        if !sequence.is_multiple_of(stride) || time.is_none() {
             return;
         }
-        let producer = usize::try_from(stamp.producer).expect("there are few producers");
-        let place = usize::try_from(stamp.sequence / STRIDE).expect("they fit memory");
+        let place = usize::try_from(sequence / stride).expect("they fit memory");
         if producer >= self.producers.len() {
             self.producers.resize_with(producer + 1, Vec::new);
         }
         let instants = &mut self.producers[producer];
         if place >= instants.len() {
+            self.places += place + 1 - instants.len();
             instants.resize(place + 1, None);
         }
-        instants[place] = NonZeroU64::new(nanoseconds(now).max(1));
+        instants[place] = instants[place].or(time);
+        while self.places > PLACES_MAX {
+            self.producers.iter_mut().for_each(|it| *it = it.iter().step_by(2).copied().collect());
+            self.places = self.producers.iter().map(Vec::len).sum();
+            self.doublings += 1;
+        }
+    }
+
+    /// Each place with its producer and sequence.
+    fn all(&self) -> impl Iterator<Item = (usize, u64, Option<NonZeroU64>)> {
+        let stride = STRIDE << self.doublings;
+        self.producers.iter().enumerate().flat_map(move |(producer, instants)| {
+            (0..).zip(instants).map(move |(place, time)| (producer, place * stride, *time))
+        })
+    }
+
+    fn get(&self, producer: usize, sequence: u64) -> Option<NonZeroU64> {
+        let stride = STRIDE << self.doublings;
+        let place =
+            usize::try_from(sequence / stride).ok().filter(|_| sequence.is_multiple_of(stride))?;
+        *self.producers.get(producer)?.get(place)?
     }
 
     /// Adds those of other records.
     pub fn merge(&mut self, other: &Self) {
-        let count = self.producers.len().max(other.producers.len());
-        self.producers.resize_with(count, Vec::new);
-        for (mine, theirs) in self.producers.iter_mut().zip(&other.producers) {
-            mine.resize(mine.len().max(theirs.len()), None);
-            mine.iter_mut().zip(theirs).for_each(|(mine, theirs)| *mine = mine.or(*theirs));
-        }
+        other.all().for_each(|(producer, sequence, time)| self.keep(producer, sequence, time));
     }
 
     /// Adds to `times` how long each record took from here to `later`, from the sequence `first` of
@@ -57,13 +88,10 @@ impl Moments {
 
     /// The times here and in `other` of each record that has both, from `first` on likewise.
     pub fn pairs(&self, other: &Self, first: &[u64]) -> impl Iterator<Item = (Duration, Duration)> {
-        let time = |ns: &Option<NonZeroU64>| ns.map(|ns| Duration::from_nanos(ns.get()));
-        let producers = self.producers.iter().zip(&other.producers).enumerate();
-        producers.flat_map(move |(producer, (mine, theirs))| {
-            let first = first.get(producer).copied().unwrap_or(0).div_ceil(STRIDE);
-            let counted =
-                mine.iter().zip(theirs).skip(usize::try_from(first).unwrap_or(usize::MAX));
-            counted.filter_map(move |(mine, theirs)| time(mine).zip(time(theirs)))
+        let time = |ns: NonZeroU64| Duration::from_nanos(ns.get());
+        let counted = self.all().filter(|it| it.1 >= first.get(it.0).copied().unwrap_or(0));
+        counted.filter_map(move |(producer, sequence, mine)| {
+            Some((time(mine?), time(other.get(producer, sequence)?)))
         })
     }
 }
@@ -71,6 +99,20 @@ impl Moments {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_run_keeps_a_bounded_sample_that_still_pairs_with_a_short_one() {
+        let (mut long, mut short) = (Moments::default(), Moments::default());
+        for place in 0..1_000_000 {
+            let stamp = Stamp { producer: 0, sequence: place * STRIDE, due: Duration::ZERO };
+            long.note(stamp, Duration::from_secs(place + 1));
+            if place < 800 {
+                short.note(stamp, Duration::from_secs(place + 1));
+            }
+        }
+        assert_eq!(long.producers[0].len(), 125_000);
+        assert_eq!(short.pairs(&long, &[]).filter(|(one, other)| one == other).count(), 100);
+    }
 
     #[test]
     fn the_way_between_two_places_is_that_of_the_records_that_passed_both() {

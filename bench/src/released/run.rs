@@ -7,7 +7,7 @@ use millrace_net::client::error::Result;
 use super::{result::RunResult, scenario::Scenario};
 use crate::{
     result::{Goal, Lineup},
-    run::{FloorWriter, Log, Recorded, Runner, check_search, write_files},
+    run::{FloorWriter, Log, Recorded, Runner, check_search, interrupted, write_files},
 };
 
 /// What a run found.
@@ -19,8 +19,12 @@ pub struct Findings {
 }
 
 impl Findings {
-    fn of(recorded: Recorded) -> Self {
-        Self { result: RunResult::of(recorded.result), logs: recorded.logs }
+    /// A released result cannot say that it was cut short, so it must be invalid or an error.
+    fn of(recorded: Recorded) -> Result<Self> {
+        if recorded.result.cut_short.is_some() && recorded.result.valid {
+            return Err(interrupted());
+        }
+        Ok(Self { result: RunResult::of(recorded.result), logs: recorded.logs })
     }
 
     /// As [`Recorded::write`].
@@ -38,7 +42,7 @@ impl Runner<'_> {
     /// # Errors
     /// As [`Runner::execute`].
     pub fn run(&mut self, scenario: &Scenario) -> Result<Findings> {
-        self.execute(&scenario.workload()).map(Findings::of)
+        self.execute(&scenario.workload()).and_then(Findings::of)
     }
 
     /// Searches the knee of each target.
@@ -46,7 +50,7 @@ impl Runner<'_> {
     /// # Errors
     /// As [`Runner::search_knee`].
     pub fn knee(&mut self, scenario: &Scenario, goal: Goal) -> Result<Findings> {
-        self.search_knee(&scenario.workload(), goal).map(Findings::of)
+        self.search_knee(&scenario.workload(), goal).and_then(Findings::of)
     }
 }
 

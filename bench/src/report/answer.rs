@@ -1,8 +1,9 @@
 //! The top of a page: what was asked, and the answer.
 
 use super::{
-    backlog, faults, floor,
+    advice, backlog, faults, floor, host,
     markup::{Element, element},
+    sweep,
     target_view::{TargetView, durability},
     units,
 };
@@ -16,6 +17,8 @@ pub fn heading(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
     loads.retain(|load| !load.is_empty());
     let (kicker, claim) = if faults::are_present(views) {
         ("Fault report", faults::claim(views))
+    } else if first.advice.is_some() {
+        ("Producer settings", None)
     } else if backlog::is_all(views) {
         ("Backlog report", backlog::claim(views))
     } else {
@@ -23,7 +26,7 @@ pub fn heading(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
     };
     let heading = element("header")
         .child(element("p").with("class", "kicker").text(kicker))
-        .child(element("h1").text(&first.scenario))
+        .child(element("h1").text(title(first)))
         .children(loads.iter().map(|load| element("p").with("class", "load").text(load)));
     let whole = runs
         .iter()
@@ -32,7 +35,45 @@ pub fn heading(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
         let reason = run.invalid_reason.as_deref().unwrap_or("no reason given");
         warning("This run is invalid:", reason)
     };
-    heading.children(whole.map(invalid)).children(claim)
+    let cut = runs
+        .iter()
+        .filter_map(|run| Some(warning("This run was cut short:", run.cut_short.as_ref()?)));
+    let missed = runs
+        .iter()
+        .filter(|run| run.advice.is_none())
+        .flat_map(|run| run.missed_limits())
+        .take(MISSES_SHOWN);
+    let notices = runs
+        .iter()
+        .flat_map(|run| &run.notices)
+        .map(|it| element("p").with("class", "soft notice").text(format!("Notice: {it}.")));
+    heading
+        .children(notices)
+        .children(whole.map(invalid))
+        .children(cut)
+        .children(missed.map(|it| warning("Limit missed:", &it)))
+        .children(claim)
+}
+
+/// The most missed limits above the answer. `junit.xml` has all.
+const MISSES_SHOWN: usize = 6;
+
+/// The name of the scenario, or else what the run is about.
+pub fn title(run: &RunFigures) -> String {
+    if let Some(advice) = &run.advice {
+        return advice::question(advice);
+    }
+    let mut varied: Vec<String> =
+        sweep::axes(run.targets.iter()).into_iter().map(|it| it.0).collect();
+    let load = run.manifest.load.split(", ").next().and_then(|it| it.split(" for ").next());
+    match (varied.pop(), load.filter(|it| !it.is_empty())) {
+        _ if run.scenario != "custom" => run.scenario.clone(),
+        _ if run.manifest.goal.is_some() => "The highest rate under a latency limit".to_owned(),
+        (Some(last), _) if varied.is_empty() => format!("The effect of {last}"),
+        (Some(last), _) => format!("The effect of {} and {last}", varied.join(", ")),
+        (None, Some(load)) => format!("A load of {}", load.trim_start_matches("a backlog of ")),
+        (None, None) => run.scenario.clone(),
+    }
 }
 
 /// Targets that a sentence can hold; of more, the figures below it tell.
@@ -97,6 +138,10 @@ pub fn card(view: &TargetView<'_>) -> Element {
         .child(element("p").with("class", "soft").text(meaning))
         .child(element("dl").children(facts.into_iter().map(fact)))
         .children(note)
+        .children(
+            host::blame(target)
+                .map(|it| element("p").with("class", "aside").text(format!("Here {it}."))),
+        )
 }
 
 /// The gaps of the `other` kinds of faults and of the hand-backs, and the delivery check.

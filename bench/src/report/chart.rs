@@ -7,6 +7,7 @@ use std::fmt::{Display, Write};
 
 use super::{
     axis::{Axis, moment},
+    export,
     markup::{Element, Pixels, element},
     target_view::TargetView,
 };
@@ -124,40 +125,87 @@ pub fn trace(class: &'static str, points: impl IntoIterator<Item = Option<(f64, 
     element("path").with("class", class).with("d", path)
 }
 
-/// Names and colours, each with a figure of its own; it breaks between entries on a small screen.
-pub fn key(
-    views: &[TargetView<'_>],
-    figure: impl Fn(&TargetView<'_>) -> Option<String>,
-) -> Element {
+/// Colours and names, each with a figure that may be empty.
+#[derive(Default)]
+pub struct Key {
+    entries: Vec<(&'static str, String, String)>,
+    /// Whether only a phone shows it, because the wide drawing has the names beside its lines.
+    is_narrow: bool,
+}
+
+impl Key {
+    pub fn entries(&self) -> &[(&'static str, String, String)] {
+        &self.entries
+    }
+
+    pub fn only_on_a_phone(self) -> Self {
+        Self { is_narrow: true, ..self }
+    }
+
+    /// It breaks between entries on a small screen.
+    pub fn html(&self) -> Element {
+        let entry = |(tint, name, figure): &(&str, String, String)| {
+            let name = element("span").with("class", "name").text(name);
+            element("li").with("class", tint).child(name).text(" ").child(element("b").text(figure))
+        };
+        let key = element("ul").with("class", "key").children(self.entries.iter().map(entry));
+        if self.is_narrow { element("div").with("class", "narrow").child(key) } else { key }
+    }
+}
+
+/// The key of the targets that have a `figure`.
+pub fn key(views: &[TargetView<'_>], figure: impl Fn(&TargetView<'_>) -> Option<String>) -> Key {
     legend(views.iter().filter_map(|view| Some((view.tint, view.label(), figure(view)?))))
 }
 
 /// A key of colours, names and figures.
-pub fn legend(entries: impl Iterator<Item = (&'static str, String, String)>) -> Element {
-    let entry = |(tint, name, figure): (&str, String, String)| {
-        let name = element("span").with("class", "name").text(name);
-        element("li").with("class", tint).child(name).text(" ").child(element("b").text(figure))
-    };
-    element("ul").with("class", "key").children(entries.map(entry))
+pub fn legend(entries: impl Iterator<Item = (&'static str, String, String)>) -> Key {
+    Key { entries: entries.collect(), is_narrow: false }
 }
 
 /// The name and colour of one target alone.
-pub fn name(view: &TargetView<'_>) -> Element {
-    let name = element("span").with("class", "name").text(view.label());
-    element("ul").with("class", "key").child(element("li").with("class", view.tint).child(name))
+pub fn name(view: &TargetView<'_>) -> Key {
+    key(std::slice::from_ref(view), |_| Some(String::new()))
 }
 
 /// A drawing across the page, and another one in its place on a phone.
-pub fn figure(caption: Option<Element>, draw: impl Fn(Size) -> Element) -> Element {
+pub fn figure(key: Option<Key>, draw: impl Fn(Size) -> Element) -> Element {
+    let wide = draw(Size::Wide);
+    let link =
+        export::link(&wide, key.as_ref().filter(|it| !it.is_narrow).unwrap_or(&Key::default()));
     element("figure")
-        .children(caption.map(|it| element("figcaption").child(it)))
-        .child(element("div").with("class", "wide").child(draw(Size::Wide)))
+        .children(key.map(|it| element("figcaption").child(it.html())))
+        .child(element("div").with("class", "wide").child(wide))
         .child(element("div").with("class", "narrow").child(draw(Size::Narrow)))
+        .child(link)
 }
 
-/// A drawing that takes half a page, under its title and a line on how to read it.
-pub fn half(title: &str, note: &str, key: Element, drawing: Element) -> Element {
-    let caption = element("figcaption").child(element("h3").text(title));
-    let caption = caption.child(element("p").text(note)).child(key);
-    element("figure").child(caption).child(drawing)
+/// A drawing that takes a part of the page's width, under its title and a line on how to read it.
+pub fn half(title: &str, note: &str, key: Key, drawing: Element) -> Element {
+    let title = (!title.is_empty()).then(|| element("h3").text(title));
+    let note = (!note.is_empty()).then(|| element("p").text(note));
+    let caption = element("figcaption").children(title).children(note).child(key.html());
+    let link = export::link(&drawing, &key);
+    element("figure").child(caption).child(drawing).child(link)
+}
+
+/// A part of the page under its title, with a note unless that is empty.
+pub fn section(title: &str, note: &str) -> Element {
+    let section = element("section").child(element("h2").text(title));
+    if note.is_empty() { section } else { section.child(element("p").text(note)) }
+}
+
+/// A table that scrolls on a phone. The first row has the titles, and each row starts with its name.
+pub fn table(rows: &[Vec<String>]) -> Element {
+    let Some((titles, rows)) = rows.split_first() else { return element("div") };
+    let head =
+        element("tr").children(titles.iter().map(|it| element("th").with("scope", "col").text(it)));
+    let row = |cells: &Vec<String>| {
+        let name = cells.first().map(|it| element("th").with("scope", "row").text(it));
+        element("tr").children(name).children(cells.iter().skip(1).map(|it| element("td").text(it)))
+    };
+    let table = element("table").with("class", "plain").child(element("thead").child(head));
+    element("div")
+        .with("class", "scroll")
+        .child(table.child(element("tbody").children(rows.iter().map(row))))
 }

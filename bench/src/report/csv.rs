@@ -3,7 +3,7 @@
 
 use millrace_engine::text::csv_cell;
 
-use super::{backlog, faults::gap_us, target_view::TargetView};
+use super::{backlog, faults::gap_us, sweep, target_view::TargetView};
 use crate::result::{
     BacklogFigure, FaultFigures, Latency, RunFigures, TargetFigures, hand_back_name,
 };
@@ -14,19 +14,33 @@ pub fn render_csv(runs: &[RunFigures]) -> String {
     let views = TargetView::all(&runs);
     let faults = views.iter().map(|it| it.target.faults.len()).max().unwrap_or(0);
     let reads = views.iter().map(|it| backlog::repetitions(it.target)).max().unwrap_or(0);
+    let mut names =
+        Vec::from([sweep::ACKS, sweep::LINGER, sweep::BATCH, sweep::CODEC].map(str::to_owned));
+    for (name, _) in views.iter().flat_map(|it| sweep::settings(it.target)) {
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
     let with_faults = |view: &TargetView<'_>| {
         let gap = |at| view.target.hand_back_gap_us(at).map(|us| us.to_string());
         let hand_backs = (0..faults).map(|at| (hand_back_name(at), gap(at).unwrap_or_default()));
         let faults = (0..faults).flat_map(|at| fault(at + 1, view.target.faults.get(at)));
         let backlog = backlog_reads(view.target, reads);
-        row(view).into_iter().chain(faults).chain(hand_backs).chain(backlog).collect::<Vec<_>>()
+        row(view)
+            .into_iter()
+            .chain(faults)
+            .chain(hand_backs)
+            .chain(backlog)
+            .chain(added(view.target, &names))
+            .collect::<Vec<_>>()
     };
     let rows: Vec<_> = views.iter().map(with_faults).collect();
     let line = |cells: &mut dyn Iterator<Item = String>| {
         let cells: Vec<String> = cells.collect();
         cells.join(",") + "\r\n"
     };
-    let names = rows.first().map(|row| line(&mut row.iter().map(|(name, _)| name.clone())));
+    let names =
+        rows.first().map(|row| line(&mut row.iter().map(|(name, _)| quoted(&csv_cell(name)))));
     let lines =
         rows.iter().map(|row| line(&mut row.iter().map(|(_, value)| quoted(&csv_cell(value)))));
     names.into_iter().chain(lines).collect()
@@ -65,6 +79,35 @@ fn row(view: &TargetView<'_>) -> Vec<(String, String)> {
         ("broker_resident_bytes".to_owned(), resident),
         ("records_per_batch".to_owned(), given(target.records_per_batch)),
     ]);
+    row
+}
+
+/// The columns that release 0.4.0 added, which come last so that no other one moves: a column for
+/// each setting among `names`, and further figures.
+fn added(target: &TargetFigures, names: &[String]) -> Vec<(String, String)> {
+    let settings = sweep::settings(target);
+    let setting = |name: &String| {
+        let value =
+            target.client.get(name).map(String::as_str).or_else(|| sweep::value(&settings, name));
+        (name.clone(), value.unwrap_or_default().to_owned())
+    };
+    let (batches, host) = (target.stored_batches.as_ref(), target.host);
+    let figures = [
+        ("stored_batches_records", batches.map(|it| it.records)),
+        ("stored_batches_bytes", batches.map(|it| it.bytes)),
+        ("stored_batches_stored_ratio", batches.map(|it| it.stored_ratio)),
+        ("host_cpu_us_per_record", host.and_then(|it| it.cpu_us_per_record)),
+        ("host_stall_p99_us", host.map(|it| it.stall_p99_us)),
+    ];
+    let mut row = vec![
+        ("target".to_owned(), crate::advice::judge::target_of(target).to_owned()),
+        ("phase".to_owned(), target.phase.map_or("", |it| it.name()).to_owned()),
+    ];
+    row.extend(names.iter().map(setting));
+    row.extend(
+        figures
+            .map(|(name, it)| (name.to_owned(), it.map(|it| it.to_string()).unwrap_or_default())),
+    );
     row
 }
 

@@ -25,10 +25,21 @@ const LATENCY: [Figure<Latency>; 8] = [
     ("records", |it| units::whole(it.count as f64)),
 ];
 
-const THROUGHPUT: [Figure; 3] = [
+const THROUGHPUT: [Figure; 5] = [
     ("records/s", |it| units::whole(it.throughput_records_per_s)),
     ("bytes/s", |it| units::bytes(it.throughput_bytes_per_s)),
-    ("records per batch", |it| units::or_missing(it.records_per_batch, units::number)),
+    ("records per batch", |it| {
+        units::or_missing(
+            it.records_per_batch.or_else(|| Some(it.stored_batches.as_ref()?.records)),
+            units::number,
+        )
+    }),
+    ("stored batch size", |it| {
+        units::or_missing(it.stored_batches.as_ref().map(|it| it.bytes), units::bytes)
+    }),
+    ("stored bytes per byte", |it| {
+        units::or_missing(it.stored_batches.as_ref().map(|it| it.stored_ratio), units::number)
+    }),
 ];
 
 const COMMITS: [Figure; 4] = [
@@ -48,9 +59,12 @@ const DELIVERY: [Figure; 7] = [
     ("delivered", |it| units::bytes(it.delivery.delivered_bytes as f64)),
 ];
 
-const COST: [Figure; 3] = [
+const COST: [Figure; 4] = [
     ("broker CPU per record", |it| units::or_missing(it.broker_cpu_us_per_record, units::duration)),
     ("client CPU per record", |it| units::or_missing(it.client_cpu_us_per_record, units::duration)),
+    ("host CPU per record", |it| {
+        units::or_missing(it.host.and_then(|it| it.cpu_us_per_record), units::duration)
+    }),
     ("peak broker memory", |it| {
         units::or_missing(it.broker_resident_bytes.map(|it| it as f64), units::bytes)
     }),

@@ -43,6 +43,22 @@ pub fn map(view: &TargetView<'_>, all: &[TargetView<'_>], size: Size) -> Element
         .children(cells(map, &across, &up))
         .children(warm_up(view, &frame, &across))
         .children(faults::marks(view, &frame, &across))
+        .child(stalls(view, &across, &up))
+}
+
+/// A stroke at the length of each second's longest stall of the host.
+fn stalls(view: &TargetView<'_>, across: &Axis, up: &Axis) -> Element {
+    let (seconds, mut path) = (&view.target.seconds, String::new());
+    let merged = seconds.len().div_ceil(200).max(1);
+    for (at, run) in seconds.chunks(merged).enumerate() {
+        let longest = run.iter().filter_map(|it| it.host_stall_us).fold(0.0, f64::max);
+        let [from, to] =
+            [at * merged, at * merged + run.len()].map(|it| Pixels(across.place(it as f64)));
+        if longest > 0.0 {
+            write!(path, "M{from} {}H{to}", Pixels(up.place(longest))).expect("a string");
+        }
+    }
+    element("path").with("class", "stall").with("d", path)
 }
 
 /// What the colours say.
@@ -51,7 +67,9 @@ pub fn key() -> Element {
     let entry = |(class, _, said): (&'static str, f64, &str)| {
         element("li").child(element("i").with("class", class)).text(said)
     };
-    element("ul").with("class", "key heat").child(intro).children(LEVELS.map(entry))
+    element("ul").with("class", "key heat").child(intro).children(LEVELS.map(entry)).child(
+        element("li").child(element("i").with("class", "stall")).text("longest stall of the host"),
+    )
 }
 
 /// Darkens the seconds that no figure includes.

@@ -7,7 +7,10 @@ use super::{
     summary,
     target_view::TargetView,
 };
-use crate::{result::RunFigures, scenario::effective_settings};
+use crate::{
+    result::{RunFigures, TargetFigures},
+    scenario::effective_settings,
+};
 
 /// The manifest of one run; `number` is given where there are several.
 pub fn of(run: &RunFigures, number: Option<usize>, views: &[TargetView<'_>]) -> Element {
@@ -19,11 +22,30 @@ pub fn of(run: &RunFigures, number: Option<usize>, views: &[TargetView<'_>]) -> 
     facts.extend(floor.map(|file_system| ("file system of the fsync floor", file_system)));
     let busy = Some(run.loads_on_a_busy_disk()).filter(|loads| *loads > 0).map(|it| it.to_string());
     facts.extend(busy.as_deref().map(|loads| ("loads that started on a busy disk", loads)));
+    let mut disks: Vec<_> = run
+        .targets
+        .iter()
+        .flat_map(|it| pairs(&it.broker))
+        .filter(|it| it.0.ends_with(" of log directory 1"))
+        .collect();
+    disks.sort_unstable();
+    disks.dedup();
+    facts.extend(
+        disks
+            .into_iter()
+            .map(|(name, value)| (name.trim_end_matches(" of log directory 1"), value)),
+    );
     let clocks = summary::clocks(run).collect();
     facts.extend(pairs(&clocks));
     let command: Vec<_> = manifest.command.iter().map(|word| quoted(word)).collect();
     let own = views.iter().filter(|it| std::ptr::eq(it.run, run));
-    let client = own.clone().map(|it| &it.target.client).find(|it| !it.is_empty());
+    // The points of a sweep differ in some settings, which the tables name.
+    let shared = |of: fn(&TargetFigures) -> &BTreeMap<String, String>| {
+        let mut facts = run.targets.first().map(of).cloned().unwrap_or_default();
+        facts.retain(|name, value| run.targets.iter().all(|it| of(it).get(name) == Some(value)));
+        Some(facts).filter(|it| !it.is_empty())
+    };
+    let (client, topic) = (shared(|it| &it.client), shared(|it| &it.topic));
     let settings = own.filter(|it| !it.target.broker.is_empty()).map(|it| {
         let title = format!("{}: version and settings", it.name);
         folded(&title, list(pairs(&it.target.broker).filter(has_effect)))
@@ -39,7 +61,10 @@ pub fn of(run: &RunFigures, number: Option<usize>, views: &[TargetView<'_>]) -> 
             element("pre")
                 .child(element("code").text(effective_settings(&manifest.scenario_toml).trim())),
         ))
-        .children(client.map(|it| folded("Client version and settings", list(pairs(it)))))
+        .children(client.map(|it| folded("Client version and settings", list(pairs(&it)))))
+        .children(topic.map(|it| {
+            folded("Topic settings", list(pairs(&it).filter(|it| it.1 != i64::MAX.to_string())))
+        }))
         .children(settings)
 }
 

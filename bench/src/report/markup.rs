@@ -13,11 +13,13 @@ pub struct Element {
     name: &'static str,
     attributes: String,
     inside: String,
+    /// The title and the SVG file of each chart in it.
+    charts: Vec<(String, String)>,
 }
 
 /// An element of this name, still empty.
 pub fn element(name: &'static str) -> Element {
-    Element { name, attributes: String::new(), inside: String::new() }
+    Element { name, attributes: String::new(), inside: String::new(), charts: Vec::new() }
 }
 
 impl Element {
@@ -45,12 +47,32 @@ impl Element {
     /// Appends an element.
     pub fn child(mut self, child: Self) -> Self {
         child.append_to(&mut self.inside);
+        self.charts.extend(child.charts);
         self
     }
 
     /// Appends elements.
     pub fn children(self, children: impl IntoIterator<Item = Self>) -> Self {
         children.into_iter().fold(self, Self::child)
+    }
+
+    /// The value of an attribute, with its escapes undone.
+    pub fn attribute(&self, name: &str) -> Option<String> {
+        let (value, _) = self.attributes.split_once(&format!(" {name}=\""))?.1.split_once('"')?;
+        let escapes =
+            [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&#39;", "'"), ("&amp;", "&")];
+        Some(escapes.iter().fold(value.to_owned(), |text, it| text.replace(it.0, it.1)))
+    }
+
+    /// Notes that it shows the chart `title`, which has the SVG file `file`.
+    pub fn with_chart(mut self, title: String, file: String) -> Self {
+        self.charts.push((title, file));
+        self
+    }
+
+    /// The title and the SVG file of each chart in it.
+    pub fn into_charts(self) -> Vec<(String, String)> {
+        self.charts
     }
 
     /// Puts a style sheet of this crate inside, whose quotation marks must stay as they are.
@@ -60,7 +82,7 @@ impl Element {
     }
 
     fn append_to(&self, out: &mut String) {
-        let Self { name, attributes, inside } = self;
+        let Self { name, attributes, inside, .. } = self;
         for part in ["<", name, attributes, ">", inside] {
             out.push_str(part);
         }
@@ -110,7 +132,9 @@ impl Write for Escaping<'_> {
                 '"' => self.0.push_str("&quot;"),
                 '\'' => self.0.push_str("&#39;"),
                 '\n' | '\t' => self.0.push(letter),
-                letter if is_control(letter) => self.0.push(char::REPLACEMENT_CHARACTER),
+                letter if is_control(letter) || matches!(letter, '\u{fffe}' | '\u{ffff}') => {
+                    self.0.push(char::REPLACEMENT_CHARACTER)
+                }
                 letter => self.0.push(letter),
             }
         }

@@ -4,31 +4,45 @@
 //! Pure functions, so the same result gives the same bytes. A page needs neither network nor
 //! script, and a figure that is missing is a dash or a gap in it, never a zero.
 
+mod advice;
 mod answer;
 mod axis;
 mod backlog;
 mod chart;
 mod csv;
+mod effects;
+mod export;
 mod faults;
 mod figures;
 mod floor;
+mod grid;
 mod heat;
+mod host;
+mod junit;
 mod manifest;
+mod markdown;
 mod markup;
 mod page;
 mod percentiles;
 mod points;
 mod repetitions;
+mod settings_page;
 mod stages;
 mod summary;
+mod sweep;
 mod target_view;
 mod timeline;
 pub(crate) mod units;
 
 pub use csv::render_csv;
 pub(crate) use floor::NAME as FLOOR_NAME;
-pub use page::render_html;
+pub use junit::render_junit;
+pub use markdown::render_markdown;
+pub use page::{render_charts, render_html};
 pub use summary::render_summary;
 pub(crate) use target_view::TargetView;
 
 pub use crate::released::report::{csv, html, summary};
+
+#[cfg(test)]
+mod tests;

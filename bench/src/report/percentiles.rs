@@ -3,12 +3,16 @@
 
 use super::{
     axis::Axis,
-    chart::{Frame, LINE_PX, Size, label, legend, line, trace},
+    chart::{Frame, Key, LINE_PX, Size, label, legend, line, trace},
     markup::{Element, element},
     target_view::{TargetView, wrapped},
     units,
 };
 use crate::result::{CurvePoint, Latency, TargetFigures};
+
+/// How to read a plot.
+pub const NOTE: &str = "Each step to the right is ten times rarer. A dotted line means \
+    that fewer than ten records lie above that percentile.";
 
 /// Percentiles with a mark, as they are called.
 const MARKS: [(f64, &str); 7] = [
@@ -58,7 +62,7 @@ struct Placed<'e> {
 }
 
 /// Draws the distributions; names stand beside the lines if there is room.
-pub fn plot(curves: &[Curve<'_>], size: Size) -> Element {
+pub fn plot(title: &str, curves: &[Curve<'_>], size: Size) -> Element {
     let is_wide = size == Size::Wide;
     let lines = curves.iter().flat_map(|it| wrapped(&it.name, NAME_LETTERS));
     let letters = lines.map(|line| line.chars().count()).max().unwrap_or(0);
@@ -75,7 +79,7 @@ pub fn plot(curves: &[Curve<'_>], size: Size) -> Element {
         curves.iter().map(|it| Placed { curve: it, points: place(it.latency, &across, &up) });
     let curves: Vec<Placed<'_>> = placed.collect();
     let drawing = frame
-        .drawing("Latency by percentile")
+        .drawing(&format!("{title} by percentile"))
         .child(frame.rows(&up, units::duration))
         .child(marks(&frame, &across));
     let drawing = drawing.children(curves.iter().flat_map(draw));
@@ -196,7 +200,7 @@ fn spread(mut places: Vec<f64>, (top, bottom): (f64, f64), gap: f64) -> Vec<f64>
 }
 
 /// The key of a plot, with the percentile that people ask for first.
-pub fn key(curves: &[Curve<'_>]) -> Element {
+pub fn key(curves: &[Curve<'_>]) -> Key {
     let entry = |it: &Curve<'_>| {
         let name = format!("{}{}", it.name, if it.is_valid { "" } else { " (invalid)" });
         Some((it.tint, name, format!("p99 {}", units::duration(it.latency.p99?))))

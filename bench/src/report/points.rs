@@ -7,7 +7,10 @@ use super::{
     target_view::{TINTS, TargetView, durability},
     units,
 };
-use crate::result::{RunFigures, TargetFigures};
+use crate::{
+    advice::judge::acks_of,
+    result::{RunFigures, TargetFigures},
+};
 
 /// Throughputs that differ by less than this factor are one rate, measured twice.
 const SAME_RATE: f64 = 1.02;
@@ -52,13 +55,28 @@ impl<'r> Series<'r> {
         valid.filter_map(|(at, it)| Some((at, it.throughput_records_per_s, it.ack_latency_us.p99?)))
     }
 
-    /// The points that no other beats in latency at the same or a higher rate, slowest first.
+    fn acks(&self, dot: &Dot) -> &str {
+        acks_of(self.points[dot.0 - 1])
+    }
+
+    /// The points that no other with their `acks` beats in latency at the same or a higher rate,
+    /// slowest first.
     fn front(&self) -> Vec<Dot> {
-        let is_beaten = |dot: &Dot| self.dots().any(|it| it.1 * SAME_RATE >= dot.1 && it.2 < dot.2);
+        let is_beaten = |dot: &Dot| {
+            self.dots().any(|it| {
+                it.1 * SAME_RATE >= dot.1 && it.2 < dot.2 && self.acks(&it) == self.acks(dot)
+            })
+        };
         let mut front: Vec<Dot> = self.dots().filter(|dot| !is_beaten(dot)).collect();
         front.sort_by(|left, right| left.1.total_cmp(&right.1));
         front
     }
+}
+
+/// Whether the chart would be more than one column of dots.
+pub fn rates_differ(series: &[Series<'_>]) -> bool {
+    let rates = || series.iter().flat_map(Series::dots).map(|dot| dot.1);
+    rates().fold(0.0, f64::max) > rates().fold(f64::MAX, f64::min) * 1.25
 }
 
 /// The chart of all targets.
@@ -127,7 +145,12 @@ fn draw(
     };
     element("g")
         .with("class", series.view.tint)
-        .child(trace("thin", front.iter().map(|dot| Some(place(dot)))))
+        .children(["0", "1", "all"].map(|acks| {
+            trace(
+                "thin",
+                front.iter().filter(|it| series.acks(it) == acks).map(|dot| Some(place(dot))),
+            )
+        }))
         .children(series.dots().map(circle))
         .children(front.iter().filter_map(number))
 }
@@ -145,11 +168,14 @@ const COLUMNS: [Column; 6] = [
 
 /// The points of one target; those of its front stand out.
 pub fn table(series: &Series<'_>) -> Element {
-    let front = series.front();
+    let front = if series.view.run.advice.is_some() { Vec::new() } else { series.front() };
     let names = std::iter::once(&*series.view.name).chain(COLUMNS.map(|it| it.0));
     let head = element("tr").children(names.map(|it| element("th").with("scope", "col").text(it)));
     let row = |(number, point): (usize, &&TargetFigures)| {
         let settings = point.point.as_ref().map(|it| it.settings.join(" ")).unwrap_or_default();
+        let settings = point
+            .phase
+            .map_or_else(|| settings.clone(), |it| format!("{settings} ({})", it.name()));
         let (class, note) = match &point.invalid_reason {
             Some(reason) => ("void", format!("Invalid result: {reason}")),
             None if front.iter().any(|dot| dot.0 == number) => ("front", point.note.clone()),

@@ -3,8 +3,8 @@
 //! Means are drawn, as only they add up to the whole.
 
 use super::{
-    chart::{Frame, Size, bar, label, line, name},
-    markup::{Element, element},
+    chart::{Frame, Size, bar, half, label, line, name},
+    markup::Element,
     target_view::TargetView,
     units,
 };
@@ -60,6 +60,5 @@ fn draw(view: &TargetView<'_>, longest_us: f64) -> Element {
         x += length;
         y += STEP_PX;
     }
-    let drawing = element("div").with("class", view.tint).child(drawing);
-    element("figure").child(element("figcaption").child(name(view))).child(drawing)
+    half("", "", name(view), drawing.with("class", view.tint))
 }

@@ -2,11 +2,14 @@
 
 use millrace_engine::text::escape_controls;
 
-use super::{backlog, faults, floor, target_view::TargetView, units};
+use super::{advice, backlog, faults, floor, host, points::Series, target_view::TargetView, units};
 use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, Latency, RunFigures};
 
 /// The line, without its end; each point of a sweep, each fault and each worker's clock has one.
 pub fn render_summary(run: &RunFigures) -> String {
+    if run.advice.is_some() {
+        return advised(run);
+    }
     let mut lines = knees(run);
     if !lines.is_empty() {
         lines.push(KNEE_RULE.to_owned());
@@ -18,7 +21,26 @@ pub fn render_summary(run: &RunFigures) -> String {
     lines.extend(TargetView::all(&[run]).iter().flat_map(faults::lines));
     lines.extend(TargetView::all(&[run]).iter().flat_map(backlog::lines));
     lines.extend(clocks(run).map(|(name, value)| format!("{name}: {value}")));
+    lines.extend(run.cut_short.iter().map(|it| format!("cut short: {it}")));
     // It may end up in files that know no other spaces than plain ones.
+    let plain = |line: &String| escape_controls(line).replace('\u{a0}', " ");
+    lines.iter().map(plain).collect::<Vec<_>>().join("\n")
+}
+
+/// The findings of an exploration as comments, and each `producer.properties`.
+fn advised(run: &RunFigures) -> String {
+    let all = Series::all(&[run]);
+    let mut lines: Vec<String> =
+        run.cut_short.iter().map(|it| format!("# cut short: {it}")).collect();
+    for own in advice::winners(&all).chunk_by(|one, next| one.best.target == next.best.target) {
+        lines.push(format!("# {}", own[0].claim().concat()));
+        lines.extend(own[0].findings().iter().map(|(title, text)| format!("# {title}. {text}")));
+        for winner in own {
+            lines.push(String::new());
+            lines.extend(winner.best.properties.lines().map(str::to_owned));
+        }
+        lines.push(String::new());
+    }
     let plain = |line: &String| escape_controls(line).replace('\u{a0}', " ");
     lines.iter().map(plain).collect::<Vec<_>>().join("\n")
 }
@@ -103,6 +125,9 @@ fn writes(view: &TargetView<'_>) -> String {
     }
     if target.note.contains(DRIVER_BOUND) {
         text += &format!(" (limited by {DRIVER_BOUND})");
+    }
+    if let Some(blame) = host::blame(target) {
+        text += &format!(" ({blame})");
     }
     text
 }

@@ -45,7 +45,9 @@ impl<'r> TargetView<'r> {
         if !self.target.valid {
             return Some(reason(&self.target.invalid_reason));
         }
-        let is_all = !self.run.valid && self.run.targets.iter().all(|it| it.valid);
+        let is_all = !self.run.valid
+            && self.run.cut_short.is_none()
+            && self.run.targets.iter().all(|it| it.valid);
         is_all.then(|| reason(&self.run.invalid_reason))
     }
 

@@ -25,7 +25,7 @@ struct Panel<'p> {
     format: fn(f64) -> String,
 }
 
-const PANELS: [Panel<'static>; 10] = [
+const PANELS: [Panel<'static>; 12] = [
     Panel {
         title: "Throughput",
         note: "records acknowledged per second",
@@ -79,6 +79,21 @@ const PANELS: [Panel<'static>; 10] = [
         note: "utilization in percent",
         value: &|it| it.core_loads.iter().map(|load| load * 100.0).reduce(f64::max),
         format: units::number,
+    },
+    Panel {
+        title: "Host CPU",
+        note: "cores in use by all processes and kernel threads",
+        value: &|it| {
+            let busy = it.core_loads.iter().copied().reduce(|one, next| one + next)?;
+            Some((busy - it.steal_cores.unwrap_or(0.0)).max(0.0))
+        },
+        format: units::number,
+    },
+    Panel {
+        title: "Host stalls",
+        note: "the longest in each second",
+        value: &|it| it.host_stall_us,
+        format: units::duration,
     },
     Panel {
         title: "CPU steal",

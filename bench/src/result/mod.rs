@@ -4,9 +4,11 @@
 //! neither how a figure was measured nor how it is drawn. `docs/bench-result.schema.json` says the
 //! same to programs. A figure that was not or cannot be measured is `None` and `null`, never 0.
 
+mod advice;
 mod backlog;
 mod fault;
 mod latency;
+mod observed;
 mod plan;
 mod read;
 #[cfg(test)]
@@ -17,12 +19,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+pub use advice::{Advice, Fit, Phase, Recommendation};
 pub use backlog::BacklogFigure;
 pub(crate) use backlog::BacklogReading;
 pub use fault::{FaultDelivery, FaultFigures, FaultKind, Gap};
 pub(crate) use fault::{HandBack, hand_back_name};
 pub use latency::{CurvePoint, Latency, Stages};
-pub use plan::{Estimate, Goal, KNEE_RULE, Knee, Lineup, Point, WorkerClock};
+pub use observed::{HostFigures, LimitCheck, PartitionFigures, StoredBatches};
+pub use plan::{Estimate, Goal, KNEE_RULE, Knee, Lineup, Point, Preference, Question, WorkerClock};
 pub use series::{HeatMap, SecondFigures};
 
 pub use crate::released::result::{
@@ -60,9 +64,35 @@ pub struct RunFigures {
     pub knees: Vec<Knee>,
     /// What the disk alone needs for the same load, if that was asked for.
     pub fsync_floor: Option<FloorFigures>,
+    /// The producer settings that an exploration recommends.
+    pub advice: Option<Advice>,
+    /// When a signal ended the run, if one did. The figures are those of the part before.
+    pub cut_short: Option<String>,
+    /// The settings that gave way to others or had no effect, one line each.
+    #[serde(default)]
+    pub notices: Vec<String>,
 }
 
 impl RunFigures {
+    /// One line for each limit that a target missed, including that of a search or an exploration.
+    #[must_use]
+    pub fn missed_limits(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for target in &self.targets {
+            let missed = target.limits.iter().filter(|it| !it.holds);
+            lines.extend(
+                missed.map(|it| format!("{} missed {}: {}", target.name, it.limit, it.outcome)),
+            );
+        }
+        let knees = self.knees.iter().filter(|it| it.records_per_s.is_none());
+        lines.extend(knees.map(|it| format!("{} kept the latency limit at no rate", it.name)));
+        let safest = self.advice.iter().flat_map(Advice::safest).filter(|it| it.fit == Fit::Misses);
+        lines.extend(safest.map(|it| {
+            format!("no settings with acks={} kept the latency limit on {}", it.acks, it.target)
+        }));
+        lines
+    }
+
     /// How many measured loads started although this host's disks were not idle.
     #[must_use]
     pub fn loads_on_a_busy_disk(&self) -> usize {
@@ -175,19 +205,38 @@ pub struct TargetFigures {
     /// Name and version of the driver, and the settings that its producers were given.
     #[serde(default)]
     pub client: BTreeMap<String, String>,
-    /// Which point of a sweep or a search this is; a point has no curves and no heat map.
+    /// Which point of a sweep or a search this is. A point has no heat map and fewer curves.
     pub point: Option<Point>,
     /// The faults that were injected, in order, over all repetitions.
     #[serde(default)]
     pub faults: Vec<FaultFigures>,
+    /// What an exploration measured this point for.
+    pub phase: Option<Phase>,
+    /// The partition count, the replication factor and the settings of the first topic, as the
+    /// broker reported them.
+    #[serde(default)]
+    pub topic: BTreeMap<String, String>,
+    /// A sample of the batches that the broker stored.
+    pub stored_batches: Option<StoredBatches>,
+    /// The stalls and the CPU time of the host on which the benchmark ran.
+    pub host: Option<HostFigures>,
+    /// What each partition delivered, if consumers read a single topic during the load.
+    #[serde(default)]
+    pub partitions: Vec<PartitionFigures>,
+    /// By how much all consumer groups together advanced their committed offsets, including the
+    /// warm-up; `None` without groups.
+    pub committed_offsets: Option<u64>,
+    /// The limits of the scenario, and whether they were kept.
+    #[serde(default)]
+    pub limits: Vec<LimitCheck>,
     /// The read of the backlog in each repetition; empty without a backlog.
     #[serde(skip)]
     pub(crate) backlog: Vec<BacklogReading>,
 }
 
 impl TargetFigures {
-    /// The same as the point with these `settings`, if there are any. Nothing draws the curves of
-    /// hundreds of points, and the logs have them.
+    /// The same as the point with these `settings`, if there are any. A point keeps only the curves
+    /// that a report draws, and the logs have the others.
     pub(crate) fn at_point(mut self, settings: &[String]) -> Self {
         if settings.is_empty() {
             return self;
@@ -197,14 +246,14 @@ impl TargetFigures {
         [accepted_us, sealed_us, sent_us, acknowledged_us, delivered_us]
             .into_iter()
             .flatten()
-            .chain(&mut self.end_to_end_latency_us)
             .chain(&mut self.commit_latency_us)
-            .chain([&mut self.ack_latency_us, &mut self.service_latency_us])
+            .chain([&mut self.service_latency_us])
             .for_each(|latency| latency.curve.clear());
         Self {
             name: format!("{} {}", self.name, settings.join(" ")),
             point: Some(Point { target: self.name, settings: settings.to_vec() }),
             ack_heat_map: HeatMap::default(),
+            partitions: Vec::new(),
             ..self
         }
     }
@@ -232,6 +281,12 @@ pub struct RepetitionFigures {
     pub disk_was_idle: Option<bool>,
     /// Committed transactions per second; `None` without transactions.
     pub commits_per_s: Option<f64>,
+    /// The 99th percentile of the commits' duration, in microseconds.
+    pub commit_p99_us: Option<f64>,
+    /// CPU time of the load generator for each acknowledged record.
+    pub client_cpu_us_per_record: Option<f64>,
+    /// The latency that an exploration holds against its limit, in microseconds.
+    pub judged_latency_us: Option<f64>,
 }
 
 /// Records counted one by one.

@@ -1,6 +1,6 @@
 //! What was asked for beside a scenario, and what a sweep or a search made of it.
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 
 use crate::quantity::{self, Parsed};
@@ -71,6 +71,38 @@ pub struct Goal {
     /// Number of searches per target, run in rotating order
     #[arg(long, value_name = "N", default_value_t = 3)]
     pub searches: u32,
+}
+
+/// What decides among the settings that keep a latency limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Preference {
+    /// The least CPU time for each record, of the broker and the clients together
+    #[default]
+    Cpu,
+    /// The lowest latency
+    Latency,
+    /// The fewest bytes on the network and the disk
+    Bytes,
+}
+
+/// What an exploration of producer settings is to find.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, Args)]
+#[non_exhaustive]
+pub struct Question {
+    /// Limit on acknowledgement latency, in ms; with acks=0, on end-to-end latency
+    #[arg(long, value_name = "MS")]
+    pub max_latency_ms: f64,
+    /// Percentile that must stay under the limit
+    #[arg(long, value_name = "P", default_value_t = 99.0)]
+    pub percentile: f64,
+    /// What decides among the settings that keep the limit
+    #[arg(long, value_enum, default_value = "cpu")]
+    pub prefer: Preference,
+    /// Do not measure maximum throughput, which saturates the cluster for about a minute
+    #[arg(long)]
+    pub no_maximum: bool,
 }
 
 /// The highest rate at which a target met the goal.

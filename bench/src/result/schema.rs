@@ -3,8 +3,10 @@
 use serde_json::{Value, json};
 
 use super::{
-    CurvePoint, Estimate, FaultFigures, FloorFigures, Gap, Goal, HeatMap, Knee, Latency, Manifest,
-    Point, RepetitionFigures, RunFigures, SecondFigures, Stages, TargetFigures, WorkerClock,
+    Advice, CurvePoint, Estimate, FaultFigures, FloorFigures, Gap, Goal, HeatMap, HostFigures,
+    Knee, Latency, LimitCheck, Manifest, PartitionFigures, Phase, Point, Recommendation,
+    RepetitionFigures, RunFigures, SecondFigures, Stages, StoredBatches, TargetFigures,
+    WorkerClock,
 };
 
 const SCHEMA: &str = include_str!("../../../docs/bench-result.schema.json");
@@ -100,7 +102,7 @@ fn full() -> RunFigures {
         estimates: [("a".to_owned(), Estimate::default())].into(),
         point: Some(Point::default()),
         faults: vec![fault(), FaultFigures::default()],
-        ..TargetFigures::default()
+        ..observed()
     };
     let manifest = Manifest {
         command: vec!["millrace".to_owned()],
@@ -112,7 +114,32 @@ fn full() -> RunFigures {
     let invalid_reason = Some("why".to_owned());
     let knees = vec![Knee { searches_records_per_s: vec![some, None], ..Knee::default() }];
     let targets = vec![target];
-    RunFigures { invalid_reason, manifest, knees, targets, fsync_floor, ..RunFigures::default() }
+    RunFigures { invalid_reason, manifest, knees, targets, fsync_floor, ..advised() }
+}
+
+fn observed() -> TargetFigures {
+    TargetFigures {
+        phase: Some(Phase::Effect),
+        topic: [("a".to_owned(), "b".to_owned())].into(),
+        stored_batches: Some(StoredBatches::default()),
+        host: Some(HostFigures { cpu_us_per_record: Some(1.5), ..HostFigures::default() }),
+        partitions: vec![PartitionFigures::default()],
+        committed_offsets: Some(1),
+        limits: vec![LimitCheck { measured: Some(1.5), ..LimitCheck::default() }],
+        ..TargetFigures::default()
+    }
+}
+
+fn advised() -> RunFigures {
+    let best =
+        Recommendation { ties: vec![vec!["acks=1".to_owned()]], ..Recommendation::default() };
+    let advice = Some(Advice { recommendations: vec![best], ..Advice::default() });
+    RunFigures {
+        advice,
+        cut_short: Some("then".to_owned()),
+        notices: vec!["a".to_owned()],
+        ..RunFigures::default()
+    }
 }
 
 fn floor(latency: &Latency) -> FloorFigures {
@@ -147,6 +174,7 @@ fn second() -> SecondFigures {
         disk_written_bytes: Some(1),
         disk_flushes: Some(1),
         steal_cores: some,
+        host_stall_us: some,
         core_loads: vec![0.5],
         metrics: [("a".to_owned(), 1.5)].into(),
         ..SecondFigures::default()
@@ -163,6 +191,9 @@ fn repetition() -> RepetitionFigures {
         broker_cpu_us_per_record: some,
         valid: Some(true),
         disk_was_idle: Some(true),
+        commit_p99_us: some,
+        client_cpu_us_per_record: some,
+        judged_latency_us: some,
         commits_per_s: some,
         ..RepetitionFigures::default()
     }

@@ -36,6 +36,8 @@ pub struct SecondFigures {
     pub disk_flushes: Option<u64>,
     /// CPU that the host of a virtual machine took away, in cores.
     pub steal_cores: Option<f64>,
+    /// The longest stall of the host in microseconds, or 0; `None` if no timer watched.
+    pub host_stall_us: Option<f64>,
     /// Bytes sent by all interfaces of the host, loopback included.
     pub network_sent_bytes: Option<u64>,
     /// Bytes received by them.

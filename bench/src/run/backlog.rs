@@ -44,7 +44,7 @@ pub struct BacklogRead {
 
 impl BacklogRead {
     /// The figures that are known, given what each subscription `read`; none if nothing arrived.
-    pub fn figures(&self, read: &[Read], record_bytes: usize) -> Vec<(BacklogFigure, f64)> {
+    pub fn figures(&self, read: &[Read], record_bytes: f64) -> Vec<(BacklogFigure, f64)> {
         let bytes = read.iter().map(|it| it.bytes).sum::<u64>() as f64;
         let ended = read.iter().map(|it| it.last_delivered).max().unwrap_or_default();
         let duration = ended.saturating_sub(self.began);
@@ -53,7 +53,7 @@ impl BacklogRead {
         }
         let Self { before, after, .. } = *self;
         let per_record = |(from, to): (Duration, Duration)| {
-            microseconds(to.saturating_sub(from)) * record_bytes as f64 / bytes
+            microseconds(to.saturating_sub(from)) * record_bytes / bytes
         };
         let (broker, client) =
             (before.broker_cpu.zip(after.broker_cpu), (before.client_cpu, after.client_cpu));
@@ -87,11 +87,11 @@ mod tests {
         let read = [read(3_500), read(3_250)];
         let expected: Vec<_> =
             BacklogFigure::ALL.into_iter().zip([400_000.0, 500_000.0, 3.0, 2.0, 30.0]).collect();
-        assert_eq!(backlog.figures(&read, 100), expected);
-        assert_eq!(backlog.figures(&[Read::default()], 100), []);
+        assert_eq!(backlog.figures(&read, 100.0), expected);
+        assert_eq!(backlog.figures(&[Read::default()], 100.0), []);
         backlog.after = Counters::take(&[], Usage { cpu: ms(704), rss_bytes: 0 });
         assert_eq!(
-            backlog.figures(&read, 100),
+            backlog.figures(&read, 100.0),
             [0, 1, 3].map(|at| expected[at]),
             "a remote broker"
         );

@@ -6,11 +6,11 @@
 use std::{
     sync::{
         Arc, Mutex, OnceLock, PoisonError,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
         mpsc::{self, SyncSender},
     },
     thread::{self, JoinHandle},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use millrace_net::client::{
@@ -21,16 +21,25 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     consumers::Read,
-    driver::{self, Consuming, Process, Processes},
+    driver::{self, Consuming, Equipment, Process, Processes},
     job::{Clock, Job, SetPosition, wake_on_time},
     layout::TopicPart,
     producers::{Handed, Share},
 };
-use crate::{accounting::process::Usage, recording::Acknowledgements, result::WorkerClock};
+use crate::{
+    accounting::process::Usage,
+    delivery::Ledger,
+    recording::Acknowledgements,
+    records::{Cache, Records},
+    result::WorkerClock,
+};
 
 /// Producers share so many records of acknowledgements, each under a lock: enough for the threads
 /// that run at once, few enough for thousands of producers.
 const RECORDERS: u32 = 8;
+
+/// How much of a late wake-up a slow consumer makes up for with its next records.
+const WORK_CREDIT: Duration = Duration::from_millis(1);
 
 /// The clients of one process, local or remote. Each load calls these methods in order.
 pub trait ClientSet {
@@ -40,6 +49,8 @@ pub trait ClientSet {
     fn start(&mut self, at: Instant) -> Result<()>;
     /// Lets its consumers read, which may be long after the start.
     fn read(&mut self) -> Result<()>;
+    /// Makes its producers send nothing more, before their schedule has ended.
+    fn stop(&mut self) -> Result<()>;
     /// How far it is.
     fn status(&mut self) -> Result<Status>;
     /// Ends the load.
@@ -57,6 +68,8 @@ pub struct Status {
     pub is_producing: bool,
     /// Whether a consumer is left that has not failed.
     pub is_reading: bool,
+    /// Whether a consumer has failed.
+    pub has_failed_reader: bool,
     /// Records acknowledged.
     pub acknowledged: u64,
     /// Different records that each subscription got, added up.
@@ -80,6 +93,7 @@ pub struct ClientResults {
 #[derive(Default)]
 pub struct Local {
     processes: Processes,
+    records: Cache,
     load: Option<Load>,
     producer_cpu: Option<usize>,
 }
@@ -92,6 +106,10 @@ struct Load {
 
 struct Shared {
     job: Job,
+    records: Arc<Records>,
+    /// What each subscription has received.
+    ledgers: Vec<Mutex<Ledger>>,
+    is_stopped: AtomicBool,
     producer_cpu: Option<usize>,
     process: Option<Arc<Process>>,
     /// `None` where the load was given up before its start.
@@ -122,6 +140,9 @@ impl ClientSet for Local {
     fn prepare(&mut self, job: &Job, place: SetPosition) -> Result<Option<String>> {
         let shared = Arc::new(Shared {
             job: job.clone(),
+            records: self.records.records(&job.scenario, &job.samples)?,
+            ledgers: (0..job.subscriptions()).map(|_| Mutex::default()).collect(),
+            is_stopped: AtomicBool::new(false),
             producer_cpu: self.producer_cpu,
             process: self.processes.of(job.scenario.driver, job.scenario.is_secured())?,
             clock: OnceLock::new(),
@@ -134,6 +155,9 @@ impl ClientSet for Local {
             acknowledged: AtomicU64::new(0),
             delivered: AtomicU64::new(0),
         });
+        if let Some(process) = &shared.process {
+            process.load_records(&shared.records)?;
+        }
         let mut load = Load { shared, producers: Vec::new(), readers: Vec::new() };
         let mut client = None;
         for (index, number) in job.producers(place).enumerate() {
@@ -161,6 +185,12 @@ impl ClientSet for Local {
         Ok(())
     }
 
+    fn stop(&mut self) -> Result<()> {
+        let shared = &self.load()?.shared;
+        shared.is_stopped.store(true, Relaxed);
+        shared.process.as_ref().map_or(Ok(()), |process| process.stop())
+    }
+
     fn status(&mut self) -> Result<Status> {
         let Load { shared, producers, readers } = self.load()?;
         let driver = shared.process.as_ref().and_then(|process| Usage::of(process.pid()));
@@ -168,6 +198,7 @@ impl ClientSet for Local {
             is_producing: shared.finished.load(Relaxed) < producers.len() as u64
                 && !producers.iter().any(JoinHandle::is_finished),
             is_reading: !readers.iter().all(|(_, thread)| thread.is_finished()),
+            has_failed_reader: readers.iter().any(|(_, thread)| thread.is_finished()),
             acknowledged: shared.acknowledged.load(Relaxed),
             delivered: shared.delivered.load(Relaxed),
             usage: Usage::own().unwrap_or_default() + driver.unwrap_or_default(),
@@ -183,6 +214,11 @@ impl ClientSet for Local {
         }
         for (subscription, thread) in load.readers.drain(..) {
             results.read.push((subscription, joined(thread)?));
+        }
+        for (subscription, read) in &mut results.read {
+            let mut ledger =
+                load.shared.ledgers[*subscription].lock().unwrap_or_else(PoisonError::into_inner);
+            read.received.ledger = std::mem::take(&mut ledger);
         }
         for recorder in &load.shared.recorders {
             let mut recorder = recorder.lock().unwrap_or_else(PoisonError::into_inner);
@@ -235,10 +271,14 @@ impl Shared {
         self.may_read.get_or_init(|| ());
     }
 
+    fn equipment(&self) -> Equipment<'_> {
+        Equipment { job: &self.job, records: &self.records, process: self.process.as_deref() }
+    }
+
     fn produce(&self, number: u32, index: usize, ready: &Ready) -> Option<Handed> {
         wake_on_time();
         self.producer_cpu.map_or(Ok(()), |cpu| keep_on(&[cpu])).ok()?;
-        let producer = driver::producer(&self.job, self.process.as_deref(), number);
+        let producer = driver::producer(self.equipment(), number);
         ready.send(producer.as_ref().map(|it| Some(it.client())).map_err(Clone::clone)).ok()?;
         let mut producer = producer.ok()?;
         let mut share = Share {
@@ -249,6 +289,8 @@ impl Shared {
             recorder: &self.recorders[index % self.recorders.len()],
             acknowledged: &self.acknowledged,
             over: &self.over,
+            records: &self.records,
+            is_stopped: &self.is_stopped,
         };
         if let Err(error) = producer.produce(&mut share) {
             share.handed.refused.get_or_insert_with(|| error.to_string());
@@ -260,26 +302,54 @@ impl Shared {
     }
 
     fn consume(&self, subscription: usize, parts: &[TopicPart], ready: &Ready) -> Option<Read> {
-        let consumer = driver::consumer(&self.job, self.process.as_deref(), subscription, parts);
+        let consumer = driver::consumer(self.equipment(), subscription, parts);
         ready.send(consumer.as_ref().map(|_| None).map_err(Clone::clone)).ok()?;
-        let (mut consumer, clock) = (consumer.ok()?, (*self.clock.wait())?);
-        self.may_read.wait();
-        let mut read = Read::default();
-        read.failure = self.read(&mut *consumer, clock, &mut read).err().map(|it| it.to_string());
+        let (mut consumer, mut read) = (consumer.ok()?, Read::default());
+        let mut outcome = Ok(());
+        if self.job.joins_first() {
+            outcome = consumer.join(&|| self.clock.get().is_some());
+        }
+        if outcome.is_ok() {
+            let clock = (*self.clock.wait())?;
+            self.may_read.wait();
+            outcome = self.read(&mut *consumer, clock, &self.ledgers[subscription], &mut read);
+        }
+        read.failure = outcome.err().map(|it| it.to_string());
         Some(read)
     }
 
     /// Until the load is over and nothing comes any more, so that late duplicates are seen too.
-    fn read(&self, consumer: &mut dyn Consuming, clock: Clock, read: &mut Read) -> Result<()> {
-        let mut arrivals = Vec::new();
+    fn read(
+        &self,
+        consumer: &mut dyn Consuming,
+        clock: Clock,
+        ledger: &Mutex<Ledger>,
+        read: &mut Read,
+    ) -> Result<()> {
+        let scenario = &self.job.scenario;
+        // Another client library works in its own process, between its polls.
+        let work = Duration::from_micros(if self.process.is_some() {
+            0
+        } else {
+            scenario.consumer_work_us
+        });
+        let (mut arrivals, mut free_at) = (Vec::new(), Duration::ZERO);
         loop {
             let is_last = self.over.get().is_some();
+            arrivals.clear();
             consumer.poll(clock, &mut arrivals)?;
-            if is_last && arrivals.is_empty() {
+            if is_last && (arrivals.is_empty() || self.is_stopped.load(Relaxed)) {
                 return Ok(());
             }
-            let new = arrivals.drain(..).filter(|it| read.take(it, &self.job.scenario)).count();
-            self.delivered.fetch_add(new as u64, Relaxed);
+            for at_once in arrivals.chunks_mut(if work.is_zero() { usize::MAX } else { 1 }) {
+                if !work.is_zero() && self.over.get().is_none() {
+                    clock.sleep_until(free_at);
+                    at_once[0].delivered = clock.now();
+                    free_at = free_at.max(clock.now().saturating_sub(WORK_CREDIT)) + work;
+                }
+                let new = read.take_all(at_once, scenario, &self.records, ledger);
+                self.delivered.fetch_add(new as u64, Relaxed);
+            }
         }
     }
 }

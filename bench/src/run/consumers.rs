@@ -3,12 +3,21 @@
 //! Owns when a record counts as delivered: when its reader sees it whole, with the topic, key
 //! and length that it was sent with. Knows no client.
 
-use std::time::Duration;
+use std::{
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
 
 use serde::{Deserialize, Serialize};
 
 use super::{driver::Arrival, layout::topic_of};
-use crate::{delivery::Received, latency::Distribution, recording::Moments, scenario::Workload};
+use crate::{
+    delivery::{Ledger, Received},
+    latency::Distribution,
+    recording::Moments,
+    records::Records,
+    scenario::Workload,
+};
 
 /// What one subscription got, or one of its readers.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -26,26 +35,74 @@ pub struct Read {
     pub moments: Moments,
     /// How long the driver took with these, from when they could be read.
     pub overheads: Moments,
+    /// By partition, in a load with one topic.
+    pub partitions: Vec<PartitionTotals>,
     /// Why a reader ended early.
     pub failure: Option<String>,
 }
 
+/// The records of one partition that count, with the sum and the maximum of their latencies.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct PartitionTotals {
+    pub records: u64,
+    pub latency: Duration,
+    pub longest: Duration,
+}
+
+/// Adds `more` to the totals of partition `at`.
+pub fn add_to_partition(all: &mut Vec<PartitionTotals>, at: usize, more: PartitionTotals) {
+    all.resize(all.len().max(at + 1), PartitionTotals::default());
+    let own = &mut all[at];
+    own.records += more.records;
+    own.latency += more.latency;
+    own.longest = own.longest.max(more.longest);
+}
+
 impl Read {
-    /// Notes a record; says whether it is sound and new.
-    pub fn take(&mut self, arrival: &Arrival, scenario: &Workload) -> bool {
-        let Arrival { topic, partition, stamp, key, bytes, readable, delivered } = *arrival;
-        let is_sound = bytes == scenario.record_size_bytes
-            && key == stamp.key(scenario.keys)
-            && topic as u64 == topic_of(stamp, scenario);
+    /// Notes the sound ones of `arrivals`, and returns how many are new. The readers of a
+    /// subscription share its `ledger`, which stays small only if it has all records.
+    pub fn take_all(
+        &mut self,
+        arrivals: &[Arrival],
+        scenario: &Workload,
+        records: &Records,
+        ledger: &Mutex<Ledger>,
+    ) -> usize {
+        let is_sound = |it: &&Arrival| {
+            it.bytes == records.value(it.stamp).len()
+                && it.key == records.key(it.stamp)
+                && it.topic as u64 == topic_of(it.stamp, scenario)
+        };
+        let mut sound: Vec<_> = arrivals.iter().filter(is_sound).map(|it| (it, false)).collect();
+        let mut ledger = ledger.lock().unwrap_or_else(PoisonError::into_inner);
+        for (arrival, is_new) in &mut sound {
+            *is_new = ledger.insert(arrival.stamp.producer, arrival.stamp.sequence);
+        }
+        drop(ledger);
+        sound.into_iter().filter(|(arrival, is_new)| self.take(arrival, *is_new, scenario)).count()
+    }
+
+    fn take(&mut self, arrival: &Arrival, is_new: bool, scenario: &Workload) -> bool {
+        let Arrival { partition, stamp, bytes, readable, delivered, .. } = *arrival;
         let counts = stamp.due >= scenario.warmup();
-        if !is_sound || !self.received.take(partition, stamp, counts) {
+        if !self.received.note(partition, stamp, counts, is_new) {
             return false;
         }
         self.bytes += if counts { bytes as u64 } else { 0 };
         self.last_delivered = delivered;
         // A consumer that starts after the producers have finished measures no latency.
         if counts && scenario.consumers > 0 && !scenario.has_backlog() {
-            self.latency.record(delivered.saturating_sub(stamp.due));
+            let latency = delivered.saturating_sub(stamp.due);
+            self.latency.record(latency);
+            if scenario.topics == 1
+                && let Ok(at) = usize::try_from(partition)
+            {
+                add_to_partition(
+                    &mut self.partitions,
+                    at,
+                    PartitionTotals { records: 1, latency, longest: latency },
+                );
+            }
             self.moments.note(stamp, delivered);
             if let Some(readable) = readable {
                 self.overheads.note(stamp, delivered.saturating_sub(readable));
@@ -59,6 +116,9 @@ impl Read {
         self.latency.add(&other.latency);
         self.received.merge(&other.received);
         self.bytes += other.bytes;
+        for (at, totals) in other.partitions.into_iter().enumerate() {
+            add_to_partition(&mut self.partitions, at, totals);
+        }
         self.last_delivered = self.last_delivered.max(other.last_delivered);
         self.moments.merge(&other.moments);
         self.overheads.merge(&other.overheads);
@@ -69,7 +129,7 @@ impl Read {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::payload::Stamp;
+    use crate::{payload::Stamp, records::Cache};
 
     #[test]
     fn a_record_that_is_cut_or_has_another_key_or_topic_was_not_delivered() {
@@ -78,21 +138,21 @@ mod tests {
         let delivered = Duration::from_secs(9);
         let stamp = Stamp { producer: 0, sequence: 7, due: delivered };
         let mut read = Read::default();
+        let records = Cache::default().records(&scenario, &[]).expect("a valid scenario");
+        let ledger = Mutex::default();
         let taken =
             [(1, Some(2), 98), (1, Some(3), 99), (1, None, 99), (0, Some(2), 99), (1, Some(2), 99)]
                 .map(|(topic, key, bytes)| {
-                    read.take(
-                        &Arrival {
-                            topic,
-                            partition: 0,
-                            stamp,
-                            key,
-                            bytes,
-                            readable: None,
-                            delivered,
-                        },
-                        &scenario,
-                    )
+                    let arrival = Arrival {
+                        topic,
+                        partition: 0,
+                        stamp,
+                        key,
+                        bytes,
+                        readable: None,
+                        delivered,
+                    };
+                    read.take_all(&[arrival], &scenario, &records, &ledger) == 1
                 });
         assert_eq!((taken, read.bytes), ([false, false, false, false, true], 99));
     }

@@ -8,13 +8,18 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use super::{measurement::Measurement, summary};
+use millrace_net::client::murmur2::murmur2;
+
+use super::{measurement::Measurement, read_back, summary};
 use crate::{
     latency::{Distribution, Interval, write_log},
     report,
     result::{RunFigures, TargetFigures},
     scenario::Workload,
 };
+
+/// A longer name of a point is cut and gets a checksum, because a file's name has 255 bytes.
+const NAME_BYTES_MAX: usize = 220;
 
 /// What a run found.
 #[derive(Debug)]
@@ -45,8 +50,27 @@ impl Recorded {
         loads: &[Measurement],
     ) {
         self.invalidate(&target);
-        self.logs.extend(Log::of(&target.name, scenario, loads));
+        self.add_logs(&target.name, scenario, loads);
+        self.note_differences(scenario, loads);
         self.result.targets.push(target);
+    }
+
+    pub(super) fn add_logs(&mut self, name: &str, scenario: &Workload, loads: &[Measurement]) {
+        self.logs.extend(Log::of(name, scenario, loads));
+    }
+
+    /// Adds a notice for each thing in which `loads` differed from `scenario`.
+    pub(super) fn note_differences(&mut self, scenario: &Workload, loads: &[Measurement]) {
+        let mut notices =
+            loads.first().map(|it| read_back::differences(scenario, &it.topic)).unwrap_or_default();
+        if loads.iter().any(|load| load.is_unchecked) {
+            notices.push(
+                "the signal ended the read of the records, so they were not checked for loss"
+                    .to_owned(),
+            );
+        }
+        notices.retain(|it| !self.result.notices.contains(it));
+        self.result.notices.extend(notices);
     }
 
     /// Makes all invalid if `target` is; the first reason stays.
@@ -57,8 +81,8 @@ impl Recorded {
         }
     }
 
-    /// Writes `report.html`, `result.json`, `result.csv` and the logs, `TARGET-ack.hdr` and the
-    /// like, to the folder `out`, which is made if it is not there.
+    /// Writes the reports, `result.json`, the logs and any recommended properties to the folder
+    /// `out`, which is created if it is missing.
     ///
     /// # Errors
     /// When a file cannot be written.
@@ -74,6 +98,12 @@ pub(crate) fn write_files(result: &RunFigures, logs: &[Log], out: &Path) -> io::
     fs::write(out.join("result.json"), result.to_json())?;
     fs::write(out.join("result.csv"), report::render_csv(alone))?;
     fs::write(out.join("report.html"), report::render_html(alone))?;
+    fs::write(out.join("summary.md"), report::render_markdown(alone))?;
+    fs::write(out.join("junit.xml"), report::render_junit(alone))?;
+    for best in result.advice.iter().flat_map(|it| &it.recommendations) {
+        let name = format!("{}-acks-{}.properties", file_name(&best.target), best.acks);
+        fs::write(out.join(name), &best.properties)?;
+    }
     for log in logs {
         let mut file = BufWriter::new(File::create(out.join(&log.name))?);
         let intervals: Vec<Interval<'_>> = log
@@ -106,7 +136,7 @@ impl Log {
                 let since = load.started?.1 - first;
                 Some((
                     since + scenario.warmup(),
-                    scenario.end() - scenario.warmup(),
+                    load.end(scenario) - scenario.warmup(),
                     latencies(load)?,
                 ))
             };
@@ -121,5 +151,10 @@ impl Log {
 /// An address as part of a file's name.
 fn file_name(target: &str) -> String {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || letter == '.';
-    target.chars().map(|letter| if plain(letter) { letter } else { '-' }).collect()
+    let name: String =
+        target.chars().map(|letter| if plain(letter) { letter } else { '-' }).collect();
+    if name.len() <= NAME_BYTES_MAX {
+        return name;
+    }
+    format!("{}-{:08x}", &name[..NAME_BYTES_MAX], murmur2(name.as_bytes()))
 }

@@ -19,7 +19,10 @@ use std::{
 
 use millrace_engine::text::escape_controls;
 use millrace_net::{
-    client::error::{ClientError, Result},
+    client::{
+        error::{ClientError, Result},
+        keep_on,
+    },
     sink::{self, SinkOptions},
 };
 
@@ -27,16 +30,15 @@ use super::{
     client_set::ClientSet,
     job::{Clock, Job, wake_on_time},
     layout::TopicPart,
-    measurement::{Told, load},
+    measurement::{Told, interrupted, load},
 };
 use crate::{
     accounting::host,
-    arrivals::Arrivals,
     latency::Distribution,
     payload::new_run,
     random::Random,
     result::{FloorFigures, RepetitionFigures},
-    scenario::{Mode, Workload},
+    scenario::{Mode, Timetable, Workload},
     settings::first_broken,
 };
 
@@ -113,8 +115,9 @@ impl FloorWriter {
     /// Measures one repetition, while `client_sets` send the same load to the sink.
     pub(super) fn measure(
         &mut self,
-        scenario: &Workload,
+        (scenario, samples): (&Workload, &[Vec<u8>]),
         client_sets: &mut [Box<dyn ClientSet>],
+        broker_cpus: &[usize],
         disk_was_idle: Option<bool>,
         told: Told<'_>,
     ) -> Result<()> {
@@ -123,11 +126,15 @@ impl FloorWriter {
         let topics = (0..scenario.topics as usize).map(topic).collect();
         // The sink is on loopback, and has no TLS or SASL.
         let job = Job::new(&scenario.with_security(&Default::default()), &self.sink, topics)?;
+        let job = Job { samples: samples.to_vec(), ..job };
         let (clock, is_cancelled) = (OnceLock::<Option<Clock>>::new(), AtomicBool::new(false));
         let file = &mut self.file;
         let (loaded, written) = thread::scope(|scope| {
             let writer = scope.spawn(|| {
                 wake_on_time();
+                if !broker_cpus.is_empty() {
+                    keep_on(broker_cpus)?;
+                }
                 let Some(clock) = *clock.wait() else { return Ok(Turn::default()) };
                 let mut device = RealDevice { file, clock, is_cancelled: &is_cancelled };
                 follow(&job.arrivals, scenario, &mut device)
@@ -137,6 +144,8 @@ impl FloorWriter {
                 clock.get_or_init(|| Some(Clock::new(Instant::now())));
                 told(at, records_per_s)
             });
+            let loaded =
+                loaded.and_then(|it| if it.cut_at.is_some() { Err(interrupted()) } else { Ok(it) });
             is_cancelled.store(loaded.is_err(), Relaxed);
             clock.get_or_init(|| None);
             (loaded, writer.join().expect("the writer does not panic"))
@@ -197,8 +206,8 @@ trait Device {
 }
 
 /// Commits the records of `arrivals` in an open loop: each commit takes all that are due.
-fn follow(arrivals: &Arrivals, scenario: &Workload, device: &mut impl Device) -> io::Result<Turn> {
-    let all = Arrivals { producers: 1, ..arrivals.clone() };
+fn follow(arrivals: &Timetable, scenario: &Workload, device: &mut impl Device) -> io::Result<Turn> {
+    let all = arrivals.merged();
     let mut schedule = all.of_producer(0).peekable();
     let (mut turn, mut group) = (Turn::default(), Vec::new());
     let counts = |due: &Duration| *due >= scenario.warmup();

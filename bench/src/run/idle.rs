@@ -52,6 +52,10 @@ trait Host {
     fn sync(&mut self) -> bool;
     /// The disks' counters.
     fn activity(&self) -> DiskActivity;
+    /// The longest that each wait may take.
+    fn most(&self) -> Duration {
+        WAIT_MAX
+    }
 }
 
 /// The disks of this host, between the loads of a run.
@@ -65,6 +69,8 @@ pub struct Disks {
     deleted: Option<String>,
     /// The wait that the last load's bytes justify.
     last_limit: Duration,
+    /// A shorter bound on each wait, for a run of very many loads.
+    most: Option<Duration>,
 }
 
 impl Disks {
@@ -83,8 +89,13 @@ impl Disks {
     /// became idle, or `None` if nothing that is measured uses them.
     pub fn wait(&self, scenario: &Workload, go_on: &dyn Fn() -> bool) -> Result<Option<bool>> {
         let mut host = ThisHost { disks: self, began: Instant::now(), syncing: None, go_on };
-        let limit = limit(scenario).max(self.last_limit);
+        let limit = limit(scenario).max(self.last_limit).min(host.most());
         self.are_used.then(|| wait(&mut host, limit)).transpose()
+    }
+
+    /// Makes each wait end after `most`.
+    pub fn shorten(&mut self, most: Duration) {
+        self.most = Some(most);
     }
 
     /// Notes what a load of `scenario` leaves behind.
@@ -142,7 +153,7 @@ fn await_removal(host: &mut impl Host) -> Result<bool> {
         if bytes < least {
             (least, shrunk_at) = (bytes, host.now());
         }
-        if host.now() >= WAIT_MAX.min(shrunk_at + REMOVAL_STALL) {
+        if host.now() >= host.most().min(shrunk_at + REMOVAL_STALL) {
             return Ok(false);
         }
         host.pause()?;
@@ -166,6 +177,10 @@ struct ThisHost<'h> {
 }
 
 impl Host for ThisHost<'_> {
+    fn most(&self) -> Duration {
+        self.disks.most.unwrap_or(WAIT_MAX)
+    }
+
     fn now(&self) -> Duration {
         self.began.elapsed()
     }

@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 
 use super::layout::{self, TopicPart};
 use crate::{
-    arrivals::Arrivals,
     payload::{Stamp, new_run},
     recording::Partition,
-    scenario::{Driver, Workload},
+    records::Records,
+    scenario::{Driver, Timetable, Workload},
 };
 
 /// One load on one target.
@@ -25,7 +25,9 @@ pub struct Job {
     /// The load.
     pub scenario: Workload,
     /// When its records are due.
-    pub arrivals: Arrivals,
+    pub arrivals: Timetable,
+    /// The values, if they come from a file or a topic.
+    pub samples: Vec<Vec<u8>>,
     /// Addresses to ask first.
     pub servers: String,
     /// Where the records go.
@@ -54,7 +56,8 @@ impl Job {
     pub fn new(scenario: &Workload, servers: &str, topics: Vec<TopicPart>) -> Result<Self> {
         Ok(Self {
             scenario: scenario.clone(),
-            arrivals: scenario.schedule()?,
+            arrivals: scenario.timetable()?,
+            samples: Vec::new(),
             servers: servers.to_owned(),
             topics,
             run: new_run(),
@@ -72,16 +75,16 @@ impl Job {
     }
 
     /// The number of partitions to read.
-    fn partitions(&self) -> usize {
+    pub fn partitions(&self) -> usize {
         self.topics.iter().map(|topic| topic.starts.len()).sum()
     }
 
     /// The partition of a record with a key, by the hash that all drivers use. `None` without a key
     /// or for a null sink.
-    pub fn partition_of(&self, stamp: Stamp) -> Option<Partition> {
+    pub fn partition_of(&self, stamp: Stamp, records: &Records) -> Option<Partition> {
         let topic = usize::try_from(layout::topic_of(stamp, &self.scenario)).ok()?;
         let partitions = u32::try_from(self.topics.get(topic)?.starts.len()).ok()?;
-        let hash = to_positive(murmur2(&stamp.key(self.scenario.keys)?.to_be_bytes()));
+        let hash = to_positive(murmur2(&records.key(stamp)?.to_be_bytes()));
         Some((topic, i32::try_from(hash.checked_rem(partitions)?).ok()?))
     }
 
@@ -106,6 +109,19 @@ impl Job {
         (0..self.scenario.producers).filter(move |number| place.has(*number as usize))
     }
 
+    /// Whether the members of consumer groups get their partitions before the load starts.
+    pub fn joins_first(&self) -> bool {
+        self.scenario.joins_groups() && self.scenario.consumer_delay_s == 0
+    }
+
+    /// What consumer `number` of `count` reads. A member of a group may get any part of its topics.
+    fn parts_of(&self, number: usize, count: usize) -> Vec<TopicPart> {
+        if self.scenario.joins_groups() {
+            return layout::topics_of(&self.topics, number, count).cloned().collect();
+        }
+        layout::parts_of(&self.topics, number, count)
+    }
+
     /// Subscription and partitions of each of a client set's consumers; there is none without a
     /// partition, unless a share group assigns them.
     pub fn consumers(&self, place: SetPosition) -> impl Iterator<Item = (usize, Vec<TopicPart>)> {
@@ -116,7 +132,7 @@ impl Job {
         let each = (self.scenario.consumers as usize).max(least).min(most);
         (0..self.subscriptions() * each)
             .filter(move |number| place.has(self.scenario.producers as usize + number))
-            .map(move |number| (number / each, layout::parts_of(&self.topics, number % each, each)))
+            .map(move |number| (number / each, self.parts_of(number % each, each)))
             .filter(move |(_, parts)| is_queue || !parts.is_empty())
     }
 }

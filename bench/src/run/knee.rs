@@ -5,7 +5,7 @@
 
 use millrace_net::client::error::Result;
 
-use super::{Recorded, Runner, order, summary, verdict};
+use super::{Recorded, Runner, interrupted, order, summary, verdict};
 use crate::{
     arrivals::Pattern,
     latency::{BEYOND_MIN, microseconds},
@@ -25,6 +25,7 @@ impl Runner<'_> {
     /// As [`Runner::execute`], and as [`check_search`].
     pub fn search_knee(&mut self, scenario: &Workload, goal: Goal) -> Result<Recorded> {
         check_search(scenario, goal)?;
+        let scenario = &scenario.at(&[])?;
         let mut found = self.begin(scenario, None)?;
         let mut rates = vec![Vec::new(); self.targets.len()];
         // What was wrong with the last load of each target that failed, just above its knee.
@@ -35,7 +36,14 @@ impl Runner<'_> {
                     self.probe(&Workload { rate, ..scenario.clone() }, at, goal, &mut found)?;
                 Ok(miss.map(|cause| limits[at] = cause).is_none())
             };
-            rates[at].push(search(scenario.rate, least_rate(scenario, goal), holds)?);
+            match search(scenario.rate, least_rate(scenario, goal), holds) {
+                Err(error) if error == interrupted() && !found.result.targets.is_empty() => {
+                    self.note_cut(&mut found);
+                    found.result.manifest.goal = Some(goal);
+                    return Ok(self.end(found, scenario));
+                }
+                rate => rates[at].push(rate?),
+            }
         }
         found.result.manifest.goal = Some(goal);
         for ((target, searches_records_per_s), limit) in self.targets.iter().zip(rates).zip(limits)
@@ -53,7 +61,7 @@ impl Runner<'_> {
                 searches_records_per_s,
             });
         }
-        Ok(self.end(found))
+        Ok(self.end(found, scenario))
     }
 
     /// Why one load misses the goal, if it does. A lost or refused record makes the run invalid.
@@ -65,6 +73,10 @@ impl Runner<'_> {
         found: &mut Recorded,
     ) -> Result<Option<String>> {
         let loads = [self.measure(scenario, at)?];
+        if loads[0].cut_at.is_some() {
+            return Err(interrupted());
+        }
+        found.note_differences(scenario, &loads);
         let result = summary::target(&self.targets[at].name, scenario, &loads);
         let latency_us = microseconds(loads[0].acks.times.ack.at(goal.percentile / 100.0));
         let holds = result.valid && latency_us <= goal.max_latency_ms * 1e3;
@@ -85,10 +97,12 @@ impl Runner<'_> {
 /// # Errors
 /// With the flag to change.
 pub fn check_search(scenario: &Workload, goal: Goal) -> Result<()> {
-    scenario.validate()?;
-    let has_rate = scenario.mode == Mode::Paced && scenario.arrivals != Pattern::Trace;
+    scenario.at(&[])?;
+    let has_rate = scenario.mode == Mode::Paced
+        && scenario.arrivals != Pattern::Trace
+        && scenario.rate_steps.is_empty();
     let rules = [
-        (has_rate, "a knee search varies the rate; use --mode paced without a trace"),
+        (has_rate, "a knee search varies the rate; use --mode paced without a trace or steps"),
         (
             scenario.vary.is_empty(),
             "a knee search needs a single load; choose a scenario that is not a sweep",
@@ -103,6 +117,10 @@ pub fn check_search(scenario: &Workload, goal: Goal) -> Result<()> {
         ),
         (scenario.faults.is_empty(), "a knee search cannot have faults; use `millrace bench run`"),
         (!scenario.has_backlog(), "a knee search measures writes, not the read of a backlog"),
+        (
+            scenario.limit.is_empty(),
+            "a knee search takes its limit from --max-latency-ms, not --limit",
+        ),
         (goal.searches > 0, "--searches must be at least 1"),
         (
             scenario.rate >= least_rate(scenario, goal),

@@ -19,11 +19,13 @@ use super::{
     backlog::{BacklogRead, Counters},
     client_set::{ClientSet, Status},
     consumers::Read,
-    driver::{create_groups, delete_groups},
     faults::{FaultLog, Injector},
+    groups,
     job::{Clock, Job, SetPosition},
     layout::TopicPart,
     producers::Handed,
+    read_back::BatchSample,
+    stalls::{Stalls, Timers},
 };
 use crate::{
     accounting::{
@@ -31,11 +33,10 @@ use crate::{
         process::{self, Usage},
         prometheus::Metrics,
     },
-    arrivals::Arrivals,
     broker,
     payload::new_run,
     recording::Acknowledgements,
-    scenario::Workload,
+    scenario::{Timetable, Workload},
     security,
     target::{Nodes, Target},
     topic::Topic,
@@ -52,6 +53,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// If no record arrives for this long, the remaining records count as lost.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// After a signal, the producers and then the consumers get this long to finish. Together that is
+/// less than the ten seconds after which a container is killed.
+const DRAIN_LIMIT: Duration = Duration::from_secs(3);
 
 /// What was seen of one load, before any figure is made of it.
 #[derive(Debug, Default)]
@@ -85,7 +90,32 @@ pub struct Measurement {
     /// The faults that were injected.
     pub faults: FaultLog,
     /// The schedule of the records, if there were faults.
-    pub arrivals: Option<Arrivals>,
+    pub arrivals: Option<Timetable>,
+    /// When a signal stopped the producers, if one did.
+    pub cut_at: Option<Duration>,
+    /// Whether a signal ended the read of the records, so that unread ones are not known to be lost.
+    pub is_unchecked: bool,
+    /// The host's own stalls.
+    pub stalls: Stalls,
+    /// Some of the batches that the broker stored.
+    pub batches: BatchSample,
+    /// By how much the consumer groups advanced their committed offsets.
+    pub committed: Option<u64>,
+}
+
+impl Measurement {
+    /// When the load of `scenario` ended, since its start.
+    pub fn end(&self, scenario: &Workload) -> Duration {
+        self.cut_at.map_or(scenario.end(), |at| at.min(scenario.end()))
+    }
+
+    /// Whether every client worked until the end.
+    fn is_whole(&self) -> bool {
+        self.cut_at.is_none()
+            && self.handed.refused.is_none()
+            && self.faults.failure.is_none()
+            && self.read.iter().all(|it| it.failure.is_none())
+    }
 }
 
 /// Gets each full second of a load as it passes, with the records acknowledged in it; says whether
@@ -99,6 +129,7 @@ pub type Told<'t> = &'t mut dyn FnMut(Duration, u64) -> bool;
 /// is in what returns.
 pub fn measure(
     scenario: &Workload,
+    samples: &[Vec<u8>],
     target: &Target,
     client_sets: &mut [Box<dyn ClientSet>],
     told: Told<'_>,
@@ -117,25 +148,36 @@ pub fn measure(
         topics.push(Topic::prepare(&mut admin, &wanted(scenario, &prefix, number)?)?);
         if told(Duration::ZERO, 0) { Ok(()) } else { Err(interrupted()) }
     });
-    let measured = prepared
+    let job = prepared
         .and_then(|()| starts(&topics, &target.servers, &security))
         .and_then(|starts| Job::new(scenario, &target.servers, starts))
-        .and_then(|job| {
-            create_groups(&mut admin, &job)?;
-            load(&job, client_sets, Some(target), told).inspect(|_| delete_groups(&mut admin, &job))
-        });
+        .map(|job| Job { samples: samples.to_vec(), ..job });
+    let mut measured = job.as_ref().map_err(Clone::clone).and_then(|job| {
+        groups::create(&mut admin, job)?;
+        load(job, client_sets, Some(target), told)
+    });
     if measured.is_err() {
         // A client that went on would have the topic made again.
-        client_sets.iter_mut().for_each(|client_set| drop(client_set.finish()));
+        client_sets.iter_mut().for_each(|it| drop((it.stop(), it.finish())));
     }
     // Started nodes are removed with their data after an error, and some may be down.
-    let is_abandoned = measured.is_err() && target.nodes().is_ok();
+    let is_abandoned =
+        !measured.as_ref().is_ok_and(|it| it.cut_at.is_none()) && target.nodes().is_ok();
     // Asked once: a broker that the same signal has ended would be waited for.
-    let is_there = || !is_abandoned && security::admin(&target.servers, &security).is_ok();
+    let is_there = !is_abandoned && security::admin(&target.servers, &security).is_ok();
+    if is_there && let Ok(job) = &job {
+        if let Ok(load) = &mut measured
+            && load.is_whole()
+        {
+            load.batches = BatchSample::read(&mut admin, job, &security).unwrap_or_default();
+            load.committed = groups::committed(&mut admin, job);
+        }
+        groups::delete(&mut admin, job);
+    }
     // They hold nothing but this load; one that stays harms no figure.
     let temporary = topics.iter().filter(|topic| topic.is_new && scenario.topic.is_empty());
     let temporary: Vec<&str> = temporary.map(|topic| topic.name.as_str()).collect();
-    let is_deleted = !temporary.is_empty() && is_there() && admin.delete_topics(&temporary).is_ok();
+    let is_deleted = !temporary.is_empty() && is_there && admin.delete_topics(&temporary).is_ok();
     let deleted = is_deleted.then_some(prefix);
     let topic = topics.into_iter().next().unwrap_or_default();
     Ok(Measurement { topic, broker, round_trip, deleted, ..measured? })
@@ -199,6 +241,9 @@ pub fn load(
         seen.client =
             client_set.prepare(job, SetPosition { number, count })?.unwrap_or(seen.client);
     }
+    if job.joins_first() {
+        await_members(job, client_sets, told)?;
+    }
     let brokers = target.into_iter().flat_map(Target::broker_pids).flat_map(process::tree);
     let brokers: Vec<u32> = brokers.collect();
     let lead: Duration = client_sets.iter().map(|_| LEAD).sum();
@@ -206,23 +251,53 @@ pub fn load(
     seen.started = Some((SystemTime::now() + lead, clock.start()));
     client_sets.iter_mut().try_for_each(|client_set| client_set.start(clock.start()))?;
     let scraper = target.and_then(|it| it.prometheus.clone()).map(|it| it.watch(clock.start()));
+    let timers =
+        target.map(|it| Timers::start(clock, job.scenario.warmup(), &it.cpus)).unwrap_or_default();
+    let has_workers = client_sets.iter().any(|it| it.clock().is_some());
+    let timers_cpu = || if has_workers { Duration::ZERO } else { timers.cpu() };
+    let own = |all: Usage| Usage { cpu: all.cpu.saturating_sub(timers_cpu()), ..all };
     if let Some(nodes) = faulted {
-        (seen.samples, seen.faults) = watch_with_faults(job, client_sets, (clock, nodes), told)?;
+        ((seen.samples, seen.cut_at), seen.faults) =
+            watch_with_faults(job, client_sets, (clock, nodes, &own), told)?;
         seen.arrivals = Some(job.arrivals.clone());
     } else {
-        let sample = |at, client| Sample::take(at, &brokers, client);
-        seen.samples = watch(&job.scenario, client_sets, (clock, &sample), &|| false, told)?;
+        let sample = |at, client| Sample::take(at, &brokers, own(client));
+        (seen.samples, seen.cut_at) =
+            watch(&job.scenario, client_sets, (clock, &sample), &|| false, told)?;
     }
+    seen.stalls = timers.finish();
     seen.metrics = scraper.map(|it| it.finish()).unwrap_or_default();
-    if job.scenario.has_backlog() {
-        let before = Counters::take(&brokers, status(client_sets)?.usage);
-        let began = clock.now();
-        await_readers(client_sets, job.subscriptions())?;
+    let (before, began) = (Counters::take(&brokers, status(client_sets)?.usage), clock.now());
+    await_readers(job, client_sets, &mut seen, told)?;
+    if job.scenario.has_backlog() && !seen.is_unchecked {
         let after = Counters::take(&brokers, status(client_sets)?.usage);
         seen.backlog = Some(BacklogRead { began, before, after });
-    } else {
-        await_readers(client_sets, job.subscriptions())?;
     }
+    gather(job, client_sets, seen)
+}
+
+/// Waits until the consumers have joined their groups. One that fails meanwhile ends the load.
+fn await_members(job: &Job, client_sets: &mut [Box<dyn ClientSet>], told: Told<'_>) -> Result<()> {
+    let mut admin = security::admin(&job.servers, &job.scenario.consumer_security().build()?)?;
+    groups::await_members(&mut admin, job, &mut || {
+        if status(client_sets)?.has_failed_reader {
+            client_sets
+                .iter_mut()
+                .try_for_each(|it| it.stop().and_then(|()| it.start(Instant::now())))?;
+            let read = gather(job, client_sets, Measurement::default())?.read;
+            let cause = read.into_iter().find_map(|it| it.failure).unwrap_or_default();
+            return Err(ClientError::invalid(cause).during("a consumer cannot join its group"));
+        }
+        if told(Duration::ZERO, 0) { Ok(()) } else { Err(interrupted()) }
+    })
+}
+
+/// Ends the load, and adds what the clients recorded to `seen`.
+fn gather(
+    job: &Job,
+    client_sets: &mut [Box<dyn ClientSet>],
+    mut seen: Measurement,
+) -> Result<Measurement> {
     seen.read.resize_with(job.subscriptions(), Read::default);
     for client_set in client_sets {
         let results = client_set.finish()?;
@@ -240,27 +315,33 @@ pub fn load(
 /// Takes the sample of a time since the start, given what the clients have used.
 type Sampler<'s> = &'s dyn Fn(Duration, Usage) -> Sample;
 
+/// The samples of a load, and when a signal stopped its producers.
+type Watched = (Vec<Sample>, Option<Duration>);
+
 /// As [`watch`], while another thread injects the faults of `job` into `nodes`.
 fn watch_with_faults(
     job: &Job,
     client_sets: &mut [Box<dyn ClientSet>],
-    (clock, nodes): (Clock, &Nodes),
+    (clock, nodes, own): (Clock, &Nodes, &dyn Fn(Usage) -> Usage),
     told: Told<'_>,
-) -> Result<(Vec<Sample>, FaultLog)> {
+) -> Result<(Watched, FaultLog)> {
     let sample = |at, client| {
         let (usage, switches) = nodes.usage();
-        let host = Sample::take(at, &[], client);
+        let host = Sample::take(at, &[], own(client));
         Sample { broker: Some(usage), broker_switches: Some(switches), ..host }
     };
     thread::scope(|scope| {
         // An early return drops the sender, which stops the injector.
-        let (_running, cancelled) = mpsc::sync_channel(0);
+        let (running, cancelled) = mpsc::sync_channel(0);
         let injector = Injector::new(nodes, job, clock, cancelled);
         let injector = scope.spawn(|| injector.run());
         let is_injecting = || !injector.is_finished();
-        let samples = watch(&job.scenario, client_sets, (clock, &sample), &is_injecting, told)?;
+        let watched = watch(&job.scenario, client_sets, (clock, &sample), &is_injecting, told)?;
+        drop(running);
         let panicked = |_| ClientError::invalid("the thread that injects faults has panicked");
-        Ok((samples, injector.join().map_err(panicked)?))
+        let mut log = injector.join().map_err(panicked)?;
+        log.failure = log.failure.filter(|_| watched.1.is_none());
+        Ok((watched, log))
     })
 }
 
@@ -271,7 +352,7 @@ fn watch(
     (clock, sample): (Clock, Sampler<'_>),
     is_injecting: &dyn Fn() -> bool,
     told: Told<'_>,
-) -> Result<Vec<Sample>> {
+) -> Result<Watched> {
     let (mut samples, mut acknowledged) = (Vec::new(), 0);
     loop {
         let second = Duration::from_secs(samples.len() as u64);
@@ -285,28 +366,62 @@ fn watch(
             samples.push(sample(now, status.usage));
         }
         if is_over {
-            return Ok(samples);
+            return Ok((samples, None));
         }
         if now >= second {
             if !told(second, status.acknowledged.saturating_sub(acknowledged)) {
-                return Err(interrupted());
+                if second <= scenario.warmup() {
+                    return Err(interrupted());
+                }
+                let cut_at = clock.now();
+                let usage = drain(client_sets)?;
+                samples.push(sample(clock.now(), usage));
+                return Ok((samples, Some(cut_at)));
             }
             acknowledged = status.acknowledged;
         }
     }
 }
 
-/// Waits until each subscription has got all that was acknowledged, or they get no more.
-fn await_readers(client_sets: &mut [Box<dyn ClientSet>], subscriptions: usize) -> Result<()> {
+/// Stops the producers and waits for their last records. Returns what the clients have used.
+fn drain(client_sets: &mut [Box<dyn ClientSet>]) -> Result<Usage> {
+    client_sets.iter_mut().try_for_each(|client_set| client_set.stop())?;
+    let deadline = Instant::now() + DRAIN_LIMIT;
+    loop {
+        let status = status(client_sets)?;
+        if !status.is_producing || Instant::now() >= deadline {
+            return Ok(status.usage);
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// Waits until each subscription has got all that was acknowledged, or they get no more. After a
+/// signal it waits only briefly, and notes that in `seen`.
+fn await_readers(
+    job: &Job,
+    client_sets: &mut [Box<dyn ClientSet>],
+    seen: &mut Measurement,
+    told: Told<'_>,
+) -> Result<()> {
     client_sets.iter_mut().try_for_each(|client_set| client_set.read())?;
-    let (mut last, mut since) = (0, Instant::now());
-    while since.elapsed() < DELIVERY_TIMEOUT {
+
+    let limit = DELIVERY_TIMEOUT + Duration::from_micros(job.scenario.consumer_work_us) * 2;
+    let (mut last, mut since, mut deadline) = (0, Instant::now(), None);
+    while since.elapsed() < limit {
         let Status { acknowledged, delivered, is_reading, .. } = status(client_sets)?;
-        if delivered >= acknowledged * subscriptions as u64 || !is_reading {
+        if delivered >= acknowledged * job.subscriptions() as u64 || !is_reading {
             break;
         }
         if delivered > last {
             (last, since) = (delivered, Instant::now());
+        }
+        if !told(job.scenario.end(), 0)
+            && Instant::now() >= *deadline.get_or_insert_with(|| Instant::now() + DRAIN_LIMIT)
+        {
+            seen.is_unchecked = true;
+            seen.cut_at.get_or_insert(job.scenario.end());
+            return client_sets.iter_mut().try_for_each(|client_set| client_set.stop());
         }
         thread::sleep(POLL_INTERVAL);
     }
@@ -319,6 +434,7 @@ fn status(client_sets: &mut [Box<dyn ClientSet>]) -> Result<Status> {
         Ok(Status {
             is_producing: all.is_producing || one.is_producing,
             is_reading: all.is_reading || one.is_reading,
+            has_failed_reader: all.has_failed_reader || one.has_failed_reader,
             acknowledged: all.acknowledged + one.acknowledged,
             delivered: all.delivered + one.delivered,
             usage: all.usage + one.usage,

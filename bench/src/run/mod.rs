@@ -13,6 +13,7 @@ mod driver;
 mod faults;
 mod files;
 mod floor;
+mod groups;
 mod idle;
 mod job;
 mod knee;
@@ -20,13 +21,17 @@ mod layout;
 mod measurement;
 mod note;
 mod producers;
+mod read_back;
 pub mod self_test;
+mod stalls;
 mod summary;
 mod sustain;
+mod tune;
 mod verdict;
 mod worker;
 
 use std::{
+    collections::BTreeMap,
     fmt,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -38,12 +43,17 @@ pub use floor::FloorWriter;
 use idle::Disks;
 pub use knee::check_search;
 use measurement::Measurement;
-use millrace_net::client::error::{ClientError, Result};
+pub(crate) use measurement::interrupted;
+use millrace_net::client::{
+    allowed_cpus,
+    error::{ClientError, Result},
+    keep_on,
+};
 use sustain::Measured;
+pub use tune::plan_tuning;
 use worker::Remote;
 pub use worker::{serve, serve_secured};
 
-pub use crate::released::run::{Findings, check_knee};
 use crate::{
     accounting::host,
     calendar,
@@ -51,6 +61,10 @@ use crate::{
     result::{Lineup, Manifest, RunFigures, VERSION},
     scenario::{Driver, Mode, Workload},
     target::Target,
+};
+pub use crate::{
+    records::Samples,
+    released::run::{Findings, check_knee},
 };
 
 /// Length of a load that preheats, in seconds, and how many of them Java's client gets.
@@ -70,6 +84,14 @@ pub struct Progress<'t> {
     /// Length of the loads behind it, which a search cannot know.
     later: Option<Duration>,
     records_per_s: u64,
+}
+
+impl Progress<'_> {
+    /// Whether records are being sent or read, and not only prepared for.
+    #[must_use]
+    pub fn is_under_way(&self) -> bool {
+        !self.at.is_zero()
+    }
 }
 
 impl fmt::Display for Progress<'_> {
@@ -97,6 +119,9 @@ pub struct Runner<'r> {
     planned: Option<Duration>,
     disks: Disks,
     floor: Option<FloorWriter>,
+    samples: Samples,
+    /// When a signal stopped a load, since the start of that load.
+    cut_at: Option<Duration>,
 }
 
 impl<'r> Runner<'r> {
@@ -118,7 +143,17 @@ impl<'r> Runner<'r> {
             client_sets.push(Box::new(Local::default()));
         }
         let disks = Disks::default();
-        Ok(Self { lineup, targets, client_sets, on_progress, planned: None, disks, floor: None })
+        Ok(Self {
+            lineup,
+            targets,
+            client_sets,
+            on_progress,
+            planned: None,
+            disks,
+            floor: None,
+            samples: Samples::default(),
+            cut_at: None,
+        })
     }
 
     /// Makes `floor` take a turn in each repetition of [`Runner::execute`]. Its sink is on loopback,
@@ -126,6 +161,12 @@ impl<'r> Runner<'r> {
     #[must_use]
     pub fn with_fsync_floor(self, floor: Option<FloorWriter>) -> Self {
         Self { floor, ..self }
+    }
+
+    /// Uses the values of files that have been read already.
+    #[must_use]
+    pub fn with_samples(self, samples: Samples) -> Self {
+        Self { samples, ..self }
     }
 
     /// The turns of one repetition: one for each target, then the floor's.
@@ -136,9 +177,10 @@ impl<'r> Runner<'r> {
     /// Runs each point of `scenario` on each target.
     ///
     /// # Errors
-    /// When the scenario contradicts itself, a target cannot be reached or refuses the topic, a
-    /// driver or a worker fails, or the progress callback wants no more. Behind the first point of
-    /// a sweep that makes the result invalid instead, so that what was measured is kept.
+    /// If the scenario contradicts itself, a target cannot be reached or refuses the topic, or a
+    /// driver or a worker fails. After the first point of a sweep, that makes the result invalid
+    /// instead. If the progress callback wants no more, the result is marked as cut short, and it
+    /// is an error only if nothing was measured.
     pub fn execute(&mut self, scenario: &Workload) -> Result<Recorded> {
         let points = scenario.points()?;
         let each: Duration = points.iter().map(|(_, it)| it.end() * it.repetitions).sum();
@@ -147,43 +189,69 @@ impl<'r> Runner<'r> {
         let mut found = self.begin(scenario, planned)?;
         for (number, (settings, point)) in points.iter().enumerate() {
             // Not in turn: that would go in step with a field that varies.
-            match self.repeat(point, number.count_ones() as usize) {
-                Ok(targets) => targets.into_iter().for_each(|it| {
-                    found.add(it.result.at_point(settings), &it.scenario, &it.loads);
-                }),
-                Err(error) if number == 0 => return Err(error),
-                Err(error) => {
-                    found.result.valid = false;
-                    found.result.invalid_reason =
-                        Some(format!("the sweep stopped at {}: {error}", settings.join(" ")));
-                    break;
-                }
+            let mut measured = Vec::new();
+            let outcome = self.repeat(point, number.count_ones() as usize, &mut measured);
+            for it in measured {
+                found.add(it.result.at_point(settings), &it.scenario, &it.loads);
             }
+            let Some(error) = outcome.err().or_else(|| self.cut_at.map(|_| interrupted())) else {
+                continue;
+            };
+            let is_signal = error == interrupted();
+            if found.result.targets.is_empty() || number == 0 && !is_signal {
+                return Err(error);
+            }
+            if is_signal {
+                self.note_cut(&mut found);
+            }
+            if number > 0 {
+                found.result.valid = false;
+                found.result.invalid_reason =
+                    Some(format!("the sweep stopped at {}: {error}", settings.join(" ")));
+            }
+            break;
         }
         found.result.fsync_floor = self.floor.as_ref().map(|floor| floor.result(scenario));
-        Ok(self.end(found))
+        Ok(self.end(found, scenario))
     }
 
-    /// The loads of each target; the one at `first`, counted in a circle, begins.
-    fn repeat(&mut self, scenario: &Workload, first: usize) -> Result<Vec<Measured>> {
+    fn note_cut(&self, found: &mut Recorded) {
+        found.result.cut_short = Some(match self.cut_at {
+            Some(at) => format!("a signal stopped the last load after {} s", at.as_secs()),
+            None => "a signal stopped the run before its remaining loads".to_owned(),
+        });
+    }
+
+    /// Adds the loads of each target to `measured`, also those before an error. The target at
+    /// `first`, counted in a circle, begins.
+    fn repeat(
+        &mut self,
+        scenario: &Workload,
+        first: usize,
+        measured: &mut Vec<Measured>,
+    ) -> Result<()> {
         let targets = self.targets;
         if scenario.mode == Mode::Sustainable {
-            let search = |(at, target): (usize, &Target)| {
-                sustain::sustained(&target.name, scenario, &mut |load| self.measure(load, at))
-            };
-            return targets.iter().enumerate().map(search).collect();
+            for (at, target) in targets.iter().enumerate() {
+                measured.push(sustain::sustained(&target.name, scenario, &mut |load| {
+                    self.measure(load, at)
+                })?);
+            }
+            return Ok(());
         }
         let mut loads: Vec<Vec<Measurement>> = self.targets.iter().map(|_| Vec::new()).collect();
-        for index in order(self.turns(), scenario.repetitions) {
+        let outcome = order(self.turns(), scenario.repetitions).into_iter().try_for_each(|index| {
             let at = (first + index) % self.turns();
             match loads.get_mut(at) {
-                Some(loads) => loads.push(self.measure(scenario, at)?),
-                None => self.measure_floor(scenario)?,
+                Some(loads) => self.measure(scenario, at).map(|load| loads.push(load)),
+                None => self.measure_floor(scenario),
             }
-        }
-        let measured =
-            |(target, loads): (&Target, _)| Measured::new(&target.name, scenario.clone(), loads);
-        Ok(targets.iter().zip(loads).map(measured).collect())
+        });
+        let loaded = targets.iter().zip(loads).filter(|(_, loads)| !loads.is_empty());
+        measured.extend(
+            loaded.map(|(target, loads)| Measured::new(&target.name, scenario.clone(), loads)),
+        );
+        outcome
     }
 
     /// Loads that count for nothing: short ones, so that no disk fills, and of all points in turn,
@@ -200,6 +268,7 @@ impl<'r> Runner<'r> {
             duration_s: PREHEAT_S,
             consumer_delay_s: 0,
             faults: Vec::new(),
+            limit: Vec::new(),
             ..point.clone()
         };
         let java = points.iter().filter(|(_, point)| point.driver == Driver::Java).cycle();
@@ -217,7 +286,7 @@ impl<'r> Runner<'r> {
     /// Preheats the targets; returns a result with nothing but its manifest.
     fn begin(&mut self, scenario: &Workload, planned: Option<Duration>) -> Result<Recorded> {
         let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        self.planned = planned;
+        (self.planned, self.cut_at) = (planned, None);
         if scenario.is_secured() && self.targets.iter().any(|target| target.nodes().is_ok()) {
             return Err(ClientError::invalid(
                 "brokers that are started for a run have no TLS or SASL; start them yourself, and \
@@ -226,14 +295,16 @@ impl<'r> Runner<'r> {
         }
         self.disks =
             Disks::of(self.targets, scenario, self.floor.as_ref().map(FloorWriter::directory))?;
+        let mut host = host::facts();
+        self.place_clients(&mut host)?;
         self.preheat(&scenario.points()?)?;
         let manifest = Manifest {
             started_at: calendar::iso(began),
             command: std::env::args_os().map(|word| word.display().to_string()).collect(),
-            load: scenario.to_string(),
+
             seed: scenario.seed,
             scenario_toml: scenario.to_toml(),
-            host: host::facts(),
+            host,
             lineup: self.lineup.clone(),
             ..Manifest::default()
         };
@@ -241,20 +312,56 @@ impl<'r> Runner<'r> {
         Ok(Recorded::new(RunFigures { version: VERSION, valid: true, scenario, manifest, ..rest }))
     }
 
+    /// Keeps this thread, and so all clients, off the CPUs that the brokers have for themselves.
+    fn place_clients(&self, facts: &mut BTreeMap<String, String>) -> Result<()> {
+        let Some(started) = self.targets.iter().find(|it| it.nodes().is_ok()) else {
+            return Ok(());
+        };
+        let failed = |error| ClientError::from_io("setting the CPUs of the clients", &error);
+        let mut own = allowed_cpus().map_err(failed)?;
+        own.retain(|cpu| !started.cpus.contains(cpu));
+        let listed =
+            |cpus: &[usize]| cpus.iter().map(usize::to_string).collect::<Vec<_>>().join(",");
+        let placement = if started.cpus.is_empty() || own.is_empty() {
+            "brokers and clients share all CPUs".to_owned()
+        } else {
+            keep_on(&own).map_err(failed)?;
+            format!("brokers on CPU {}, clients on CPU {}", listed(&started.cpus), listed(&own))
+        };
+        facts.insert("cpu_placement".to_owned(), placement);
+        Ok(())
+    }
+
+    /// `scenario` with the mean size of its samples, which are read if they are needed and missing.
+    fn sized(&mut self, scenario: &Workload) -> Result<Workload> {
+        if self.cut_at.is_some() {
+            return Err(interrupted());
+        }
+        self.samples.values(scenario, &self.targets[0].servers)?;
+        let record_size_bytes =
+            self.samples.mean_bytes(scenario).unwrap_or(scenario.record_size_bytes);
+        Ok(Workload { record_size_bytes, ..scenario.clone() })
+    }
+
     fn measure(&mut self, scenario: &Workload, at: usize) -> Result<Measurement> {
-        let target = &self.targets[at];
+        let (target, scenario) = (&self.targets[at], &self.sized(scenario)?);
         let mut told = self.begin_turn(&target.name, scenario);
         let disk_was_idle = self.disks.wait(scenario, &|| told(Duration::ZERO, 0))?;
-        let load = measurement::measure(scenario, target, &mut self.client_sets, &mut told)?;
+        let samples = self.samples.values(scenario, "")?;
+        let load =
+            measurement::measure(scenario, samples, target, &mut self.client_sets, &mut told)?;
         self.disks.note(scenario, &load);
+        self.cut_at = load.cut_at;
         Ok(Measurement { disk_was_idle, ..load })
     }
 
     fn measure_floor(&mut self, scenario: &Workload) -> Result<()> {
+        let scenario = &self.sized(scenario)?;
         let mut told = self.begin_turn(FLOOR_NAME, scenario);
         let disk_was_idle = self.disks.wait(scenario, &|| told(Duration::ZERO, 0))?;
+        let load = (scenario, self.samples.values(scenario, "")?);
         let floor = self.floor.as_mut().expect("it has a turn");
-        floor.measure(scenario, &mut self.client_sets, disk_was_idle, &mut told)
+        floor.measure(load, &mut self.client_sets, &self.targets[0].cpus, disk_was_idle, &mut told)
     }
 
     /// Takes a load off the plan, and returns what reports its progress.
@@ -269,7 +376,25 @@ impl<'r> Runner<'r> {
         move |at, records_per_s| on_progress(&Progress { target, at, end, later, records_per_s })
     }
 
-    fn end(&self, mut found: Recorded) -> Recorded {
+    /// The load in one line, with the partitions, the consumers and the size that really ran.
+    fn label(&self, found: &Recorded, scenario: &Workload) -> String {
+        let mut ran = scenario.clone().settled();
+        let counts = found.result.targets.iter().map(|it| it.topic.get("partitions")?.parse().ok());
+        if let Some(Some(count)) =
+            counts.reduce(|one, next: Option<i32>| one.filter(|_| one == next))
+        {
+            ran.partitions = count;
+            if !ran.is_queue() {
+                ran.consumers = ran.consumers.min(count.unsigned_abs().saturating_mul(ran.topics));
+            }
+        }
+        ran.record_size_bytes = self.samples.mean_bytes(scenario).unwrap_or(ran.record_size_bytes);
+        ran.to_string()
+    }
+
+    fn end(&self, mut found: Recorded, scenario: &Workload) -> Recorded {
+        found.result.manifest.load = self.label(&found, scenario);
+        found.result.notices.extend_from_slice(self.samples.notices());
         found.result.manifest.clocks =
             self.client_sets.iter().filter_map(|client_set| client_set.clock()).collect();
         found.result.hide_secrets();

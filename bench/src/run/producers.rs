@@ -4,9 +4,10 @@
 //! share ends with its first record that fails, as the load is invalid from then on.
 
 use std::{
+    collections::BTreeMap,
     sync::{
         Mutex, OnceLock, PoisonError,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -20,6 +21,7 @@ use crate::{
     latency::Distribution,
     payload::Stamp,
     recording::{Acknowledgements, Gaps, Partition, Way},
+    records::Records,
     tally::Tally,
 };
 
@@ -33,6 +35,10 @@ pub struct Handed {
     pub due: Vec<u64>,
     /// Records that count.
     pub counted: u64,
+    /// The bytes of their values.
+    pub value_bytes: u64,
+    /// The settings that another client library reports of itself.
+    pub settings: BTreeMap<String, String>,
     /// Those of them that were late.
     pub late: u64,
     /// How late the latest was.
@@ -60,6 +66,8 @@ pub struct Handed {
 pub struct Share<'j> {
     /// The whole.
     pub job: &'j Job,
+    /// Its values and keys.
+    pub records: &'j Records,
     /// Its clock.
     pub clock: Clock,
     /// Number of the producer.
@@ -72,9 +80,16 @@ pub struct Share<'j> {
     pub acknowledged: &'j AtomicU64,
     /// Set when the load is given up.
     pub over: &'j OnceLock<()>,
+    /// Set when no more records are to be sent, although the schedule has some.
+    pub is_stopped: &'j AtomicBool,
 }
 
 impl Share<'_> {
+    /// Whether the producer is to send nothing more, and only wait for what it has sent.
+    pub fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Relaxed)
+    }
+
     /// Fails when the producer is to stop.
     pub fn go_on(&self) -> Result<()> {
         if self.handed.refused.is_some() || self.over.get().is_some() {
@@ -95,8 +110,10 @@ impl Share<'_> {
         for (stamp, way, batch_records) in records {
             let counts = stamp.due >= self.job.scenario.warmup();
             self.handed.note(stamp, way.handed, counts);
+            self.handed.value_bytes +=
+                if counts { self.records.value(stamp).len() as u64 } else { 0 };
             if counts && !self.job.scenario.faults.is_empty() {
-                let partition = self.job.partition_of(stamp);
+                let partition = self.job.partition_of(stamp, self.records);
                 self.handed.note_for_faults(&way, partition, failure.is_some());
             }
             if way.accepted > way.handed + TAKEN_WITHIN {
@@ -164,6 +181,8 @@ impl Handed {
         // Each producer fills its own place only.
         sum(&mut self.first, other.first);
         self.counted += other.counted;
+        self.value_bytes += other.value_bytes;
+        self.settings.extend(other.settings);
         self.late += other.late;
         self.latest = self.latest.max(other.latest);
         self.blocked = self.blocked.max(other.blocked);

@@ -3,26 +3,30 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::{
+    consumers::{PartitionTotals, add_to_partition},
     driver::producer_settings,
     faults,
     measurement::Measurement,
     note::note,
+    read_back::BatchSample,
+    stalls::Stalls,
     verdict::{self, DeliveryCheck},
 };
 use crate::{
     accounting::Spent,
     compare::estimates,
     latency::{Distribution, microseconds},
+    limit::Limit,
     recording::Times,
     result::{
-        BacklogReading, Delivery, HeatMap, Latency, RepetitionFigures, SecondFigures, Stages,
-        TargetFigures,
+        BacklogReading, Delivery, HeatMap, HostFigures, Latency, PartitionFigures,
+        RepetitionFigures, SecondFigures, Stages, TargetFigures,
     },
     scenario::{Driver, Mode, Workload},
 };
 
 /// Bytes of a record's key, where it has one.
-const KEY_BYTES: usize = 8;
+const KEY_BYTES: f64 = 8.0;
 
 /// Shortest time over which a use of CPU says anything: the kernel counts idle time in ticks.
 const SPENT_MIN: Duration = Duration::from_millis(500);
@@ -37,7 +41,8 @@ pub fn target(name: &str, scenario: &Workload, loads: &[Measurement]) -> TargetF
     });
     let records = times.ack.count();
     let throughput = throughput(loads, scenario);
-    let record_bytes = scenario.record_size_bytes + if scenario.keys > 0 { KEY_BYTES } else { 0 };
+    let record_bytes =
+        value_bytes(loads, scenario) + if scenario.keys > 0 { KEY_BYTES } else { 0.0 };
     let batches: f64 = loads.iter().map(|load| load.acks.batches).sum();
     let sees_batches = scenario.driver == Driver::Native;
     let records_per_batch = (sees_batches && batches > 0.0).then(|| records as f64 / batches);
@@ -53,7 +58,7 @@ pub fn target(name: &str, scenario: &Workload, loads: &[Measurement]) -> TargetF
         durability: loads.first().map_or_else(String::new, |load| durability(scenario, load)),
         broker: loads.first().map(|load| load.broker.clone()).unwrap_or_default(),
         throughput_records_per_s: throughput,
-        throughput_bytes_per_s: throughput * record_bytes as f64,
+        throughput_bytes_per_s: throughput * record_bytes,
         ack_latency_us: times.ack.published(),
         end_to_end_latency_us: end_to_end(loads).map(|latency| latency.published()),
         service_latency_us: times.service.published(),
@@ -74,15 +79,68 @@ pub fn target(name: &str, scenario: &Workload, loads: &[Measurement]) -> TargetF
         repetitions: loads.iter().map(|load| repetition(scenario, load)).collect(),
         client: loads.first().map(|load| client(scenario, load)).unwrap_or_default(),
         faults: (1..).zip(loads).flat_map(|(at, it)| faults::results(it, scenario, at)).collect(),
-        backlog: backlog(loads, scenario),
-        ..TargetFigures::default()
+        ..observed(loads, scenario)
     };
     let note = loads.first().map(|load| note(&result, load, scenario)).unwrap_or_default();
-    TargetFigures { note, estimates: estimates(&result, scenario.seed), ..result }
+    let limits = scenario
+        .limit
+        .iter()
+        .filter_map(|it| Some(Limit::parse(it).ok()?.judge(&result)))
+        .collect();
+    TargetFigures { note, limits, estimates: estimates(&result, scenario.seed), ..result }
+}
+
+/// What was seen of the broker, the partitions and the host beside the records' latencies.
+fn observed(loads: &[Measurement], scenario: &Workload) -> TargetFigures {
+    let busy = |spent: &Spent| {
+        let cores: f64 = spent.core_loads.iter().sum();
+        let time = Duration::try_from_secs_f64(spent.time.as_secs_f64() * cores).ok();
+        Some(
+            time.filter(|_| !spent.core_loads.is_empty())?
+                .saturating_sub(spent.steal.unwrap_or_default()),
+        )
+    };
+    let host = Stalls::figures(loads.iter().map(|load| &load.stalls));
+    TargetFigures {
+        backlog: backlog(loads, scenario),
+        topic: loads.first().map(|load| load.topic.facts.clone()).unwrap_or_default(),
+        stored_batches: BatchSample::figures(loads.iter().map(|load| &load.batches)),
+        host: host.map(|it| HostFigures { cpu_us_per_record: cpu_us(loads, scenario, busy), ..it }),
+        partitions: partitions(loads),
+        committed_offsets: loads
+            .iter()
+            .filter_map(|load| load.committed)
+            .reduce(u64::saturating_add),
+        ..TargetFigures::default()
+    }
+}
+
+/// The partitions that delivered records.
+fn partitions(loads: &[Measurement]) -> Vec<PartitionFigures> {
+    let mut all = Vec::new();
+    for read in loads.iter().flat_map(|load| &load.read) {
+        read.partitions.iter().enumerate().for_each(|(at, it)| add_to_partition(&mut all, at, *it));
+    }
+    let figures = |(partition, it): (i32, PartitionTotals)| PartitionFigures {
+        partition,
+        records: it.records,
+        mean_us: microseconds(it.latency) / it.records as f64,
+        max_us: microseconds(it.longest),
+    };
+    (0..).zip(all).filter(|it| it.1.records > 0).map(figures).collect()
+}
+
+/// The mean length of the values that were sent.
+fn value_bytes(loads: &[Measurement], scenario: &Workload) -> f64 {
+    match loads.iter().map(|load| load.handed.value_bytes).sum::<u64>() {
+        0 => scenario.record_size_bytes as f64,
+        bytes => bytes as f64 / loads.iter().map(|load| load.handed.counted).sum::<u64>() as f64,
+    }
 }
 
 fn client(scenario: &Workload, load: &Measurement) -> BTreeMap<String, String> {
     let mut facts = producer_settings(scenario).unwrap_or_default();
+    facts.extend(load.handed.settings.clone());
     facts.insert("driver".to_owned(), load.client.clone());
     facts
 }
@@ -100,6 +158,9 @@ fn repetition(scenario: &Workload, load: &Measurement) -> RepetitionFigures {
         valid: Some(verdict::invalid(load, &verdict::fate(load), scenario).is_none()),
         disk_was_idle: load.disk_was_idle,
         commits_per_s: commits_per_s(alone, scenario),
+        commit_p99_us: commits(alone).and_then(|latency| latency.beyond_us(100)),
+        client_cpu_us_per_record: cpu_us(alone, scenario, |spent| spent.client_cpu),
+        judged_latency_us: None,
     }
 }
 
@@ -152,7 +213,8 @@ fn commits(loads: &[Measurement]) -> Option<Distribution> {
 }
 
 fn per_second(count: u64, loads: &[Measurement], scenario: &Workload) -> f64 {
-    let measured = loads.iter().map(|load| load.acks.last.max(scenario.end()) - scenario.warmup());
+    let measured =
+        loads.iter().map(|load| load.acks.last.max(load.end(scenario)) - scenario.warmup());
     let seconds = measured.sum::<Duration>().as_secs_f64();
     if seconds > 0.0 { count as f64 / seconds } else { 0.0 }
 }
@@ -222,7 +284,7 @@ fn over_time(loads: &[Measurement], scenario: &Workload) -> Vec<SecondFigures> {
 /// The read of each load's backlog.
 fn backlog(loads: &[Measurement], scenario: &Workload) -> Vec<BacklogReading> {
     let reading =
-        |it: &Measurement| Some(it.backlog?.figures(&it.read, scenario.record_size_bytes));
+        |it: &Measurement| Some(it.backlog?.figures(&it.read, value_bytes(loads, scenario)));
     loads.iter().filter_map(reading).collect()
 }
 
@@ -251,6 +313,7 @@ fn of_second(load: &Measurement, second: usize) -> SecondFigures {
         disk_written_bytes: spent.disk_written_bytes,
         disk_flushes: spent.disk_flushes,
         steal_cores: cores(spent.steal),
+        host_stall_us: load.stalls.by_second.get(second).copied().map(microseconds),
         network_sent_bytes: spent.network_sent_bytes,
         network_received_bytes: spent.network_received_bytes,
         core_loads: spent.core_loads,
@@ -264,7 +327,7 @@ fn heat_map(loads: &[Measurement]) -> HeatMap {
     let seconds =
         || loads.iter().flat_map(|load| (0..length_s(load)).map(|at| load.acks.seconds.get(at)));
     let known = || seconds().flatten().filter(|second| second.latencies.count() > 0);
-    let quickest = known().map(|second| microseconds(second.latencies.at(0.0))).reduce(f64::min);
+    let quickest = known().filter_map(|second| second.latencies.min_us()).reduce(f64::min);
     let slowest = known().filter_map(|second| second.latencies.max_us()).reduce(f64::max);
     let (Some(quickest), Some(slowest)) = (quickest, slowest) else { return HeatMap::default() };
     let bounds: Vec<f64> = (0..90).map(|tenth| 10_f64.powf(f64::from(tenth) / 10.0)).collect();

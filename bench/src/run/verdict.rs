@@ -26,12 +26,15 @@ pub fn fate(load: &Measurement) -> DeliveryCheck {
     delivery.acknowledged = acks.times.ack.count();
     delivery.failed = acks.failed;
     for read in &load.read {
-        let lost = acks.ledger.missing_in(&read.received.ledger, first);
+        let missing = |first| {
+            if load.is_unchecked { 0 } else { acks.ledger.missing_in(&read.received.ledger, first) }
+        };
+        let lost = missing(&first[..]);
         delivery.lost += lost;
         delivery.delivered_bytes += read.bytes;
         delivery.duplicated += read.received.duplicated;
         delivery.reordered += read.received.reordered;
-        fate.lost_in_warmup += acks.ledger.missing_in(&read.received.ledger, &[]) - lost;
+        fate.lost_in_warmup += missing(&[]) - lost;
     }
     fate
 }

@@ -47,6 +47,7 @@ enum Request {
     Prepare(Box<Job>, SetPosition),
     Start { at_ns: i64 },
     Read,
+    Stop,
     Status,
     Finish,
 }
@@ -99,6 +100,7 @@ fn work_for(
             }
             Request::Start { at_ns } => line.answer(client_set.start(anchor.instant(at_ns))),
             Request::Read => line.answer(client_set.read()),
+            Request::Stop => line.answer(client_set.stop()),
             Request::Status => line.answer(client_set.status()),
             Request::Finish => line.answer(client_set.finish()),
         }?;
@@ -222,6 +224,10 @@ impl ClientSet for Remote {
 
     fn read(&mut self) -> Result<()> {
         self.call(&Request::Read, REQUEST_TIMEOUT)
+    }
+
+    fn stop(&mut self) -> Result<()> {
+        self.call(&Request::Stop, REQUEST_TIMEOUT)
     }
 
     fn status(&mut self) -> Result<Status> {

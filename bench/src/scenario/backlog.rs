@@ -62,9 +62,10 @@ impl Workload {
     /// Applies `--backlog`, if it is among `flags`. The size is rounded up to whole records.
     pub(super) fn size_backlog(&mut self, flags: &ArgMatches) {
         let Ok(Some(bytes)) = flags.try_get_one::<usize>(FLAG) else { return };
-        let records = bytes.div_ceil(self.record_size_bytes.max(1));
+        let records = bytes.div_ceil(self.clone().settled().record_size_bytes.max(1));
         self.rate = records as f64 / self.duration_s.max(1) as f64;
         (self.mode, self.arrivals) = (Mode::Paced, Pattern::Constant);
+        self.rate_steps.clear();
         (self.warmup_s, self.consumer_delay_s) = (0, END_S);
         self.pin(|it| SET_BY_FLAG.contains(&it));
     }
@@ -76,6 +77,10 @@ impl Workload {
         first_broken(&[
             (self.consumers > 0, "a backlog needs consumers; use --consumers 1 or more"),
             (self.warmup_s == 0, "all of a backlog is measured; use --warmup 0"),
+            (
+                !self.joins_groups(),
+                "the read of a backlog would include joins; use --assignment manual",
+            ),
             (self.faults.is_empty(), "a backlog is not read during faults; remove --faults"),
             (
                 self.driver == Driver::Native,

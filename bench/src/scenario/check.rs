@@ -11,7 +11,10 @@ use millrace_net::client::{
 
 use super::{Driver, Durability, Mode, Pattern, Workload};
 use crate::{
+    compression,
+    limit::Limit,
     payload, queue,
+    records::{self, Sizes},
     settings::{first_broken, setting},
 };
 
@@ -50,7 +53,7 @@ impl Workload {
                 "--record-size and --batch-size must be at most 1 GiB",
             ),
             (
-                self.record_size_bytes >= payload::MIN_BYTES,
+                self.record_size_bytes >= payload::MIN_BYTES || self.has_samples(),
                 "--record-size must be at least 16 bytes, to hold the scheduled send time",
             ),
             (
@@ -74,6 +77,7 @@ impl Workload {
         ];
         first_broken(&rules)?;
         self.validate_backlog()?;
+        records::validate(self)?;
         self.validate_topics()?;
         if self.mode != Mode::Saturate {
             self.validate_schedule()?;
@@ -81,6 +85,7 @@ impl Workload {
         self.validate_faults()?;
         self.validate_transactions()?;
         if self.driver == Driver::Native {
+            compression::level(&self.producer("")?, &self.producer_property)?;
             self.producer_security().check_protocol()?;
         }
         self.producer("")?;
@@ -89,6 +94,7 @@ impl Workload {
         } else {
             self.consumer("")?;
         }
+        self.limit.iter().try_for_each(|text| Limit::parse(text)?.check_against(self))?;
         self.topic_configs().map(drop)
     }
 
@@ -128,7 +134,14 @@ impl Workload {
 
     fn validate_schedule(&self) -> Result<()> {
         let is_rate = |rate: f64| rate.is_finite() && rate > 0.0;
+        let has_steps = !self.steps()?.is_empty();
         let rules = [
+            (
+                !has_steps
+                    || self.mode == Mode::Paced
+                        && [Pattern::Constant, Pattern::Poisson].contains(&self.arrivals),
+                "--rate-steps needs --mode paced, with constant or poisson arrivals",
+            ),
             (
                 is_rate(self.rate) || self.arrivals == Pattern::Ramp && self.rate == 0.0,
                 "--rate must be above 0, unless you use --mode saturate",
@@ -172,7 +185,9 @@ impl Workload {
         config.linger_ms = self.linger_ms;
         config.batch_size = self.batch_size_bytes;
         config.max_in_flight = self.max_in_flight;
-        let largest = self.batch_size_bytes.max(self.record_size_bytes) + REQUEST_MARGIN_BYTES;
+        let value = Sizes::of(self).map_or(self.record_size_bytes, |sizes| sizes.largest());
+        let record = value + self.header.iter().map(String::len).sum::<usize>();
+        let largest = self.batch_size_bytes.max(record) + REQUEST_MARGIN_BYTES;
         config.max_request_size = config.max_request_size.max(largest);
         if !self.faults.is_empty() {
             config.buffer_memory = config.buffer_memory.max(self.outage_bytes(&config));
@@ -180,7 +195,7 @@ impl Workload {
         for property in &self.producer_property {
             let (name, value) = setting("--producer-property", property)?;
             match self.driver {
-                _ if ClientSecurity::is_setting(name) => {}
+                _ if ClientSecurity::is_setting(name) || compression::is_level(name) => {}
                 _ if TransactionConfig::default().set_if_known(name, value)? => {}
                 Driver::Native => config.set(name, value)?,
                 _ => drop(config.set_if_known(name, value)),

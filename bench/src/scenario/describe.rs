@@ -4,7 +4,7 @@ use std::fmt;
 
 use clap::ValueEnum;
 
-use super::{Mode, Pattern, Workload};
+use super::{Content, Mode, Pattern, Workload, conflicts::PRODUCER_FIELDS};
 
 impl fmt::Display for Workload {
     /// What is put on a broker, in one line for people.
@@ -13,21 +13,37 @@ impl fmt::Display for Workload {
             Some(backlog) => out.write_str(&backlog),
             None => self.write_schedule(out),
         }?;
-        write!(
-            out,
-            ", acks={}, linger.ms={}, batch.size={}, ",
-            self.acks, self.linger_ms, self.batch_size_bytes,
-        )?;
-        if self.topics > 1 {
-            write!(out, "{} topics of ", self.topics)?;
+        for (name, _, key) in PRODUCER_FIELDS {
+            let value = self.producer_value(name);
+            let is_usual =
+                matches!((key, &*value), ("compression_type", "none") | ("max_in_flight", "5"));
+            if !is_usual && !self.varies(key) {
+                write!(out, ", {name}={value}")?;
+            }
         }
-        let partitions = counted(self.partitions.unsigned_abs(), "partition");
-        write!(out, "{partitions}, {}, ", counted(self.producers, "producer"))?;
+        out.write_str(", ")?;
+        if self.topics > 1 || self.varies("topics") {
+            write!(out, "{} of ", self.counted("topics", self.topics, "topic"))?;
+        }
+        let partitions = self.counted("partitions", self.partitions.unsigned_abs(), "partition");
+        write!(out, "{partitions}, {}, ", self.counted("producers", self.producers, "producer"))?;
         if self.subscriptions > 1 && self.consumers > 0 {
-            write!(out, "{} subscriptions of ", self.subscriptions)?;
+            write!(out, "{} subscriptions of ", self.shown("subscriptions", self.subscriptions))?;
         }
         let consumer = if self.is_queue() { "share consumer" } else { "consumer" };
-        write!(out, "{}, {} driver", counted(self.consumers, consumer), self.driver)?;
+        out.write_str(&self.counted("consumers", self.consumers, consumer))?;
+        if self.joins_groups() && !self.varies("assignment") {
+            out.write_str(" in a group")?;
+        }
+        if self.consumer_work_us > 0 {
+            write!(
+                out,
+                " working {} \u{b5}s on each record",
+                self.shown("consumer_work_us", self.consumer_work_us)
+            )?;
+        }
+        write!(out, ", {} driver", self.shown("driver", self.driver))?;
+        out.write_str(&self.describe_records())?;
         out.write_str(&self.describe_transactions())?;
         if self.pacer == super::Pacer::Spin {
             write!(out, ", spinning pacer")?;
@@ -43,10 +59,6 @@ impl fmt::Display for Workload {
     }
 }
 
-fn counted(count: u32, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
-
 /// The lines of a scenario's TOML that have an effect on its load, or all of them if the scenario
 /// is not one that this version can run.
 pub(crate) fn effective_settings(toml: &str) -> String {
@@ -55,7 +67,9 @@ pub(crate) fn effective_settings(toml: &str) -> String {
     let has_effect = |line: &&str| match line.split_once(" = ") {
         Some((_, "[]" | "\"\"")) => false,
         Some(("design", _)) => scenario.vary.len() > 2,
-        Some((key, _)) => !scenario.varies(key) && points.iter().any(|(_, it)| it.uses(key)),
+        Some((key, _)) => {
+            !scenario.varies(key) && points.iter().any(|(_, it)| it.why_unused(key).is_none())
+        }
         None => true,
     };
     toml.lines().filter(has_effect).collect::<Vec<_>>().join("\n")
@@ -64,33 +78,111 @@ pub(crate) fn effective_settings(toml: &str) -> String {
 impl Workload {
     /// How many records are sent, and for how long.
     fn write_schedule(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let size = self.record_size_bytes;
+        let size = match self.record_sizes.as_str() {
+            _ if self.has_samples() => format!("{} B on average", self.record_size_bytes),
+            "" => format!("{} B", self.shown("record_size_bytes", self.record_size_bytes)),
+            sizes => format!("sizes {sizes}"),
+        };
         match self.mode {
-            Mode::Paced if self.arrivals == Pattern::Trace => write!(out, "records of {size} B"),
-            Mode::Paced => write!(out, "{} records/s of {size} B", self.rate),
-            Mode::Saturate => write!(out, "records of {size} B at maximum throughput"),
-            Mode::Sustainable => write!(out, "records of {size} B at the sustainable rate"),
+            _ if self.varies("mode") => write!(out, "records of {size}"),
+            Mode::Paced if self.arrivals == Pattern::Trace => write!(out, "records of {size}"),
+            Mode::Paced if !self.rate_steps.is_empty() && !self.varies("rate") => {
+                write!(out, "records of {size} at the rates {}", self.rate_steps)
+            }
+            Mode::Saturate if !self.varies("rate") => {
+                write!(out, "records of {size} at maximum throughput")
+            }
+            Mode::Sustainable => write!(out, "records of {size} at the sustainable rate"),
+            _ => write!(out, "{} records/s of {size}", self.shown("rate", self.rate)),
         }?;
-        if self.mode != Mode::Saturate && self.arrivals != Pattern::Constant {
+        if self.mode != Mode::Saturate
+            && self.arrivals != Pattern::Constant
+            && !self.varies("arrivals")
+        {
             let pattern = self.arrivals.to_possible_value();
             write!(out, " ({})", pattern.as_ref().map_or("", |it| it.get_name()))?;
         }
-        write!(out, " for {} s after {} s of warm-up", self.duration_s, self.warmup_s)
+        write!(
+            out,
+            " for {} s after {} s of warm-up",
+            self.shown("duration_s", self.duration_s),
+            self.warmup_s
+        )
     }
 
-    /// Whether the value of `key` matters to this load.
-    fn uses(&self, key: &str) -> bool {
-        let pattern = (self.mode != Mode::Saturate).then_some(self.arrivals);
-        match key {
-            "arrivals" | "pacer" => pattern.is_some(),
-            "rate" => pattern.is_some_and(|it| it != Pattern::Trace),
-            "burst_period_ms" => pattern == Some(Pattern::Bursts),
-            "ramp_from" => pattern == Some(Pattern::Ramp),
-            "trace" => pattern == Some(Pattern::Trace),
-            "transaction_records" => self.transaction_records > 0,
-            "transaction_duration_ms" => self.transaction_duration_ms > 0,
-            "subscriptions" | "consumer_delay_s" => self.consumers > 0,
-            _ => true,
-        }
+    /// The value of the field `key`, or all of its values if it varies.
+    fn shown(&self, key: &str, value: impl ToString) -> String {
+        self.varied_values(key).map_or_else(|| value.to_string(), |it| it.replace(',', " or "))
+    }
+
+    fn counted(&self, key: &str, count: u32, noun: &str) -> String {
+        let count = self.shown(key, count);
+        format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
+    }
+
+    /// What the records hold, unless it is random bytes with keys in turn.
+    fn describe_records(&self) -> String {
+        let values = match self.payload {
+            _ if ["payload", "random_bytes_ratio", "payload_file"]
+                .iter()
+                .any(|it| self.varies(it)) =>
+            {
+                None
+            }
+            _ if !self.payload_file.is_empty() => {
+                Some(format!("values from {}", self.payload_file))
+            }
+            _ if self.has_samples() => Some(format!("values from topic {}", self.payload_topic)),
+            Content::Json => Some("JSON values".to_owned()),
+            Content::Letters => Some("values of random letters".to_owned()),
+            Content::Random => (self.random_bytes_ratio < 1.0).then(|| {
+                format!("values with {:.0} % random bytes", self.random_bytes_ratio * 100.0)
+            }),
+        };
+        let keys = (self.key_skew > 0.0).then(|| {
+            format!(
+                "{} keys with skew {}",
+                self.shown("keys", self.keys),
+                self.shown("key_skew", self.key_skew)
+            )
+        });
+        let count = u32::try_from(self.header.len()).unwrap_or(u32::MAX);
+        let headers = (count > 0).then(|| self.counted("header", count, "header"));
+        [values, keys, headers].into_iter().flatten().map(|it| ", ".to_owned() + &it).collect()
+    }
+
+    /// Why the value of `key` does not matter to this load; `None` if it does.
+    pub(super) fn why_unused(&self, key: &str) -> Option<&'static str> {
+        let (is_unused, cause) = match key {
+            "arrivals" | "pacer" | "rate" | "rate_steps" | "burst_period_ms" | "ramp_from"
+            | "trace"
+                if self.mode == Mode::Saturate =>
+            {
+                (true, "with --mode saturate")
+            }
+            "rate" if self.arrivals == Pattern::Trace => (true, "with a trace"),
+            "rate" => (!self.rate_steps.is_empty(), "with --rate-steps"),
+            "burst_period_ms" => (self.arrivals != Pattern::Bursts, "without --arrivals bursts"),
+            "ramp_from" => (self.arrivals != Pattern::Ramp, "without --arrivals ramp"),
+            "trace" => (self.arrivals != Pattern::Trace, "without --arrivals trace"),
+            "transaction_records" => (self.transaction_records == 0, "at 0"),
+            "transaction_duration_ms" => (self.transaction_duration_ms == 0, "at 0"),
+            "subscriptions" | "consumer_delay_s" | "assignment" | "consumer_work_us"
+                if self.consumers == 0 =>
+            {
+                (true, "without consumers")
+            }
+            "assignment" => (self.is_queue(), "with a share group"),
+            "payload_topic" => (!self.payload_file.is_empty(), "with --payload-file"),
+            "record_size_bytes" | "record_sizes" | "payload" | "random_bytes_ratio"
+                if self.has_samples() =>
+            {
+                (true, "with values from a file or a topic")
+            }
+            "record_size_bytes" => (!self.record_sizes.is_empty(), "with --record-sizes"),
+            "random_bytes_ratio" => (self.payload != Content::Random, "without --payload random"),
+            _ => return None,
+        };
+        is_unused.then_some(cause)
     }
 }

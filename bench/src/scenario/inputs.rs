@@ -8,7 +8,9 @@ use millrace_net::client::{
     security::SecuritySettings,
 };
 
-use super::{Overrides, Pattern, Workload, driver_file, library, openmessaging, yaml::Document};
+use super::{
+    Effort, Overrides, Pattern, Workload, driver_file, library, openmessaging, yaml::Document,
+};
 use crate::{arrivals::read_trace, released::scenario::ScenarioView};
 
 /// The number of keys for a scenario that has faults and no keys.
@@ -21,6 +23,7 @@ pub struct Inputs {
     pub(crate) view: ScenarioView,
     bootstrap_servers: Option<String>,
     notices: Vec<String>,
+    conflicts: Vec<String>,
 }
 
 impl Inputs {
@@ -46,6 +49,32 @@ impl Inputs {
         flags: Option<&Overrides>,
         security: &SecuritySettings,
     ) -> Result<Self> {
+        Self::read_prepared(words, flags, security, &|_| {})
+    }
+
+    /// As [`Inputs::read_secured`], for the exploration of producer settings under a latency limit
+    /// of `max_latency_ms`. The flags also override the lengths and the values that are explored.
+    ///
+    /// # Errors
+    /// As [`Inputs::read`].
+    pub fn read_for_tuning(
+        words: &[&str],
+        flags: &Overrides,
+        security: &SecuritySettings,
+        (max_latency_ms, effort): (f64, Effort),
+    ) -> Result<Self> {
+        Self::read_prepared(words, Some(flags), security, &|it| {
+            it.prepare_tuning(max_latency_ms, effort)
+        })
+    }
+
+    /// `prepare` changes the load of the files before the flags do.
+    fn read_prepared(
+        words: &[&str],
+        flags: Option<&Overrides>,
+        security: &SecuritySettings,
+        prepare: &dyn Fn(&mut Workload),
+    ) -> Result<Self> {
         let (mut scenarios, mut drivers, mut notices) = (Vec::new(), Vec::new(), Vec::new());
         for word in words {
             if !has_extension(word, "yaml") && !has_extension(word, "yml") {
@@ -66,11 +95,13 @@ impl Inputs {
             )));
         }
         let with_flags = |mut scenario: Workload| {
-            let applied = flags.map_or(Ok(()), |flags| flags.apply_to(&mut scenario));
-            applied.map(|()| scenario).map_err(|error| ClientError::invalid(error.to_string()))
+            let applied = flags.map_or(Ok(Vec::new()), |flags| flags.apply_to(&mut scenario));
+            applied
+                .map(|it| (scenario, it))
+                .map_err(|error| ClientError::invalid(error.to_string()))
         };
         let mut scenario = scenarios.pop().unwrap_or_default();
-        let driver = with_flags(scenario.clone())?.driver;
+        let driver = with_flags(scenario.clone())?.0.driver;
         let bootstrap_servers = match drivers.first() {
             Some(file) => driver_file::apply(file, driver, &mut scenario, &mut notices)?,
             None => None,
@@ -78,7 +109,8 @@ impl Inputs {
         if security.is_secured() {
             scenario = scenario.with_security(security);
         }
-        let mut scenario = with_flags(scenario)?;
+        prepare(&mut scenario);
+        let (mut scenario, conflicts) = with_flags(scenario)?;
         if !scenario.faults.is_empty() && scenario.keys == 0 {
             scenario.keys = KEYS_FOR_FAULTS;
             notices.push(format!(
@@ -87,7 +119,13 @@ impl Inputs {
             ));
         }
         notices.extend(check_trace(&scenario)?);
-        Ok(Self { view: ScenarioView::of(&scenario), scenario, bootstrap_servers, notices })
+        Ok(Self {
+            view: ScenarioView::of(&scenario),
+            scenario,
+            bootstrap_servers,
+            notices,
+            conflicts,
+        })
     }
 
     /// The load.
@@ -100,6 +138,12 @@ impl Inputs {
     #[must_use]
     pub fn bootstrap_servers(&self) -> Option<&str> {
         self.bootstrap_servers.as_deref()
+    }
+
+    /// One line for each conflict between two settings, which says which one wins.
+    #[must_use]
+    pub fn conflicts(&self) -> &[String] {
+        &self.conflicts
     }
 
     /// One line for each part of the files that is ignored or adapted.

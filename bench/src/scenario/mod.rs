@@ -6,6 +6,7 @@
 
 pub(crate) mod backlog;
 mod check;
+mod conflicts;
 mod describe;
 mod driver_file;
 mod fault;
@@ -13,8 +14,10 @@ mod inputs;
 mod library;
 mod openmessaging;
 mod overrides;
+mod rate_steps;
 mod sweep;
 mod transactions;
+mod tuning;
 mod yaml;
 
 use std::{fmt, time::Duration};
@@ -28,8 +31,12 @@ pub use library::names;
 use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
 pub use overrides::Overrides;
+pub(crate) use rate_steps::Timetable;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 pub use sweep::Design;
+pub(crate) use sweep::setting_name;
+pub(crate) use tuning::Axis;
+pub use tuning::Effort;
 
 pub use crate::released::scenario::Scenario;
 use crate::{
@@ -103,6 +110,48 @@ impl Pacer {
     }
 }
 
+/// What the values of records hold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Content {
+    /// Random bytes, which do not compress unless --random-bytes-ratio is below 1
+    #[default]
+    Random,
+    /// Random capital letters, as kafka-producer-perf-test sends
+    Letters,
+    /// JSON documents that resemble orders
+    Json,
+}
+
+/// How consumers get their partitions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Assignment {
+    /// The benchmark assigns them, and nothing is committed
+    #[default]
+    Manual,
+    /// Each subscription is a temporary consumer group that commits its offsets
+    Group,
+}
+
+/// The keys that release 0.3.0 lacks. A stored scenario omits them at their defaults, so that
+/// earlier releases can replay it.
+const ADDED_KEYS: [&str; 11] = [
+    "rate_steps",
+    "record_sizes",
+    "payload",
+    "random_bytes_ratio",
+    "payload_file",
+    "payload_topic",
+    "header",
+    "key_skew",
+    "assignment",
+    "consumer_work_us",
+    "limit",
+];
+
 /// A load, in every detail. The flags override the scenario's own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, Args)]
 #[serde(default, deny_unknown_fields)]
@@ -121,6 +170,10 @@ pub struct Workload {
     #[arg(long, value_name = "RECORDS/S", value_parser = quantity::rate)]
     #[serde(deserialize_with = "field::rate")]
     pub rate: f64,
+    /// Rates and their lengths in place of --rate, such as 5k:30s,40k:10s; they repeat until the
+    /// run ends
+    #[arg(long, value_name = "RATE:TIME,...")]
+    pub rate_steps: String,
     /// How send times are distributed
     #[arg(long, value_enum)]
     pub arrivals: Pattern,
@@ -150,10 +203,33 @@ pub struct Workload {
     #[arg(long = "record-size", value_name = "BYTES", value_parser = quantity::bytes)]
     #[serde(deserialize_with = "field::bytes")]
     pub record_size_bytes: usize,
+    /// Sizes or ranges of sizes with their weights, in place of --record-size, such as
+    /// 200:70,1k-4k:25,64k:5
+    #[arg(long, value_name = "BYTES:WEIGHT,...")]
+    pub record_sizes: String,
+    /// What the values hold
+    #[arg(long, value_enum)]
+    pub payload: Content,
+    /// The share of each value that is random, from 0 to 1; the rest is zeros, so the values
+    /// compress to about this share
+    #[arg(long, value_name = "SHARE")]
+    pub random_bytes_ratio: f64,
+    /// Send the lines of this text file, or the documents of a .json or .jsonl file
+    #[arg(long, value_name = "FILE")]
+    pub payload_file: String,
+    /// Send the newest values of this topic, which is on the first target unless an address follows
+    #[arg(long, value_name = "TOPIC[@HOST:PORT]")]
+    pub payload_topic: String,
+    /// A header of every record; may be repeated
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub header: Vec<String>,
     /// Number of distinct keys; 0 sends records without a key
     #[arg(long, value_name = "N", value_parser = quantity::count)]
     #[serde(deserialize_with = "field::count")]
     pub keys: u64,
+    /// Draw keys from a Zipf distribution with this exponent, such as 1; 0 uses them in turn
+    #[arg(long, value_name = "EXPONENT")]
+    pub key_skew: f64,
     /// Topic to use and keep; if empty, each run creates and deletes a temporary topic
     #[arg(long, value_name = "NAME")]
     pub topic: String,
@@ -188,6 +264,13 @@ pub struct Workload {
     #[arg(long = "consumer-delay", value_name = "SECONDS", value_parser = backlog::parse_delay)]
     #[serde(deserialize_with = "backlog::read_delay", serialize_with = "backlog::write_delay")]
     pub consumer_delay_s: u64,
+    /// How consumers get their partitions
+    #[arg(long, value_enum)]
+    pub assignment: Assignment,
+    /// The time that a consumer spends on each record, in microseconds or with a unit, such as 2ms
+    #[arg(long, value_name = "US", value_parser = quantity::microseconds)]
+    #[serde(deserialize_with = "field::microseconds")]
+    pub consumer_work_us: u64,
     /// Required acknowledgements: 0, 1, or all (-1)
     #[arg(long, allow_negative_numbers = true, value_parser = quantity::acks)]
     #[serde(deserialize_with = "field::acks")]
@@ -203,7 +286,7 @@ pub struct Workload {
     /// Maximum unacknowledged requests per connection (max.in.flight.requests.per.connection)
     #[arg(long, value_name = "N")]
     pub max_in_flight: usize,
-    /// Compression codec: none, gzip, snappy, lz4 or zstd; the payloads are incompressible
+    /// Compression codec: none, gzip, snappy, lz4 or zstd; see --payload for values that compress
     #[arg(long, value_name = "CODEC")]
     pub compression_type: String,
     /// Send in transactions, and commit each after this many records; 0 sets no such limit
@@ -233,13 +316,17 @@ pub struct Workload {
     /// for 5s", "pause 2 at 30s for 2s" or "rolling-restart at 40s"; they replace the scenario's
     #[arg(long, alias = "fault", value_name = "FAULT", value_delimiter = ',')]
     pub faults: Vec<Fault>,
-    /// A parameter to sweep, named like its flag or Kafka setting, such as linger.ms=0,5,20; may be
+    /// A flag or a producer, consumer or topic setting to sweep, such as linger.ms=0,5,20; may be
     /// repeated
     #[arg(long, value_name = "NAME=VALUE,...")]
     pub vary: Vec<String>,
     /// Which combinations of the --vary values to measure
     #[arg(long, value_enum)]
     pub design: Design,
+    /// Exit with code 4 unless a figure keeps this limit, such as p99=20ms, end-to-end.p99.9=1s,
+    /// rate=50k or duplicated=0; may be repeated
+    #[arg(long, value_name = "FIGURE=VALUE")]
+    pub limit: Vec<String>,
 }
 
 impl Default for Workload {
@@ -283,6 +370,17 @@ impl Default for Workload {
             faults: Vec::new(),
             vary: Vec::new(),
             design: Design::Grid,
+            rate_steps: String::new(),
+            record_sizes: String::new(),
+            payload: Content::Random,
+            random_bytes_ratio: 1.0,
+            payload_file: String::new(),
+            payload_topic: String::new(),
+            header: Vec::new(),
+            key_skew: 0.0,
+            assignment: Assignment::Manual,
+            consumer_work_us: 0,
+            limit: Vec::new(),
         }
     }
 }
@@ -305,10 +403,16 @@ impl Workload {
         parse_toml(origin, text)
     }
 
-    /// Every field, as a file that [`Workload::parse`] reads.
+    /// The fields as a file that [`Workload::parse`] reads.
     #[must_use]
     pub fn to_toml(&self) -> String {
-        toml::to_string(self).expect("numbers, words and lists of words are TOML")
+        let text =
+            |it: &Self| toml::to_string(it).expect("numbers, words and lists of words are TOML");
+        let defaults = text(&Self::default());
+        let is_added =
+            |line: &&str| line.split_once(" = ").is_some_and(|it| ADDED_KEYS.contains(&it.0));
+        let omitted: Vec<&str> = defaults.split_inclusive('\n').filter(is_added).collect();
+        text(self).split_inclusive('\n').filter(|line| !omitted.contains(line)).collect()
     }
 
     /// When the load ends, since its start.
@@ -323,7 +427,17 @@ impl Workload {
         Duration::from_secs(self.warmup_s)
     }
 
-    /// The schedule.
+    /// Whether the values come from a file or a topic.
+    pub(crate) fn has_samples(&self) -> bool {
+        !self.payload_file.is_empty() || !self.payload_topic.is_empty()
+    }
+
+    /// Whether each subscription is a consumer group.
+    pub(crate) fn joins_groups(&self) -> bool {
+        self.assignment == Assignment::Group && self.consumers > 0 && !self.is_queue()
+    }
+
+    /// The schedule, without the steps of its rate.
     ///
     /// # Errors
     /// When the trace cannot be read.

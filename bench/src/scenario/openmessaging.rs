@@ -3,7 +3,12 @@
 //! Keys keep their meaning. A notice names each key that is ignored and each load that is run in a
 //! different way than upstream runs it.
 
-use millrace_engine::config::nearest;
+use std::path::Path;
+
+use millrace_engine::{
+    config::nearest,
+    text::{self, FileKind},
+};
 use millrace_net::client::error::{ClientError, Result};
 
 use super::{
@@ -24,12 +29,11 @@ const FIRST_SEARCHED_RATE: f64 = 10_000.0;
 /// The clients that share the topics if there are too many topics for clients of their own.
 const SHARED_CLIENTS: u32 = 1_000;
 
-/// Names that say what records are filled with; ours hold noise.
-const PAYLOAD_SETTINGS: [&str; 4] =
-    ["payloadFile", "useRandomizedPayloads", "randomBytesRatio", "randomizedPayloadPoolSize"];
-
 /// The keys that set the load.
-const LOAD_KEYS: [&str; 11] = [
+const LOAD_KEYS: [&str; 14] = [
+    "payloadFile",
+    "useRandomizedPayloads",
+    "randomBytesRatio",
     "topics",
     "partitionsPerTopic",
     "messageSize",
@@ -51,12 +55,21 @@ const UNSUPPORTED_ENDINGS: [&str; 2] = ["distribution", "list"];
 struct WorkloadFile {
     scenario: Workload,
     backlog_gib: u64,
+    is_randomized: bool,
+    random_bytes_ratio: f64,
+    payload_file: String,
 }
 
 /// The scenario that a workload file asks for. Adds to `notices` what the user should know.
 pub(super) fn scenario(file: &Document, notices: &mut Vec<String>) -> Result<Workload> {
     let scenario = Workload { warmup_s: 60, ..Workload::default() };
-    let mut workload = WorkloadFile { scenario, backlog_gib: 0 };
+    let mut workload = WorkloadFile {
+        scenario,
+        backlog_gib: 0,
+        is_randomized: false,
+        random_bytes_ratio: 0.0,
+        payload_file: String::new(),
+    };
     let mut ignored = Vec::new();
     for entry in file.entries() {
         if !workload.take(entry).map_err(|cause| file.error(entry, cause))? {
@@ -68,18 +81,10 @@ pub(super) fn scenario(file: &Document, notices: &mut Vec<String>) -> Result<Wor
             "not an OpenMessaging Benchmark workload: it has no key such as topics or producerRate",
         )));
     }
-    let (payload, others): (Vec<_>, Vec<_>) =
-        ignored.into_iter().partition(|name| PAYLOAD_SETTINGS.contains(name));
-    let mut notes = Vec::new();
-    if !payload.is_empty() {
-        let names = payload.join(", ");
-        notes.push(format!("ignoring {names}: records hold random bytes that do not compress"));
-    }
-    if !others.is_empty() {
-        notes.push(format!(
-            "ignoring keys that are unknown or change no load: {}",
-            others.join(", ")
-        ));
+    let mut notes = Vec::from_iter(workload.choose_payload());
+    if !ignored.is_empty() {
+        let names = ignored.join(", ");
+        notes.push(format!("ignoring keys that are unknown or change no load: {names}"));
     }
     notes.extend(workload.count_clients());
     notes.extend(workload.build_backlog().map_err(|it| ClientError::invalid(file.about(it)))?);
@@ -109,6 +114,19 @@ impl WorkloadFile {
                 0.0 => (scenario.mode, scenario.rate) = (Mode::Sustainable, FIRST_SEARCHED_RATE),
                 _ => return Err("must be above 0, or 0 to search for the sustainable rate".into()),
             },
+            "payloadFile" => entry.text()?.trim().clone_into(&mut self.payload_file),
+            "useRandomizedPayloads" => {
+                self.is_randomized = match entry.text()?.to_ascii_lowercase().as_str() {
+                    "true" | "yes" | "on" => true,
+                    "false" | "no" | "off" | "" => false,
+                    _ => return Err("expected true or false".into()),
+                };
+            }
+            "randomBytesRatio" => {
+                let ratio = entry.text()?.parse().ok().filter(|it| (0.0..=1.0).contains(it));
+                self.random_bytes_ratio =
+                    ratio.ok_or("expected a number from 0 to 1, such as 0.5")?;
+            }
             "keyDistributor" => {
                 scenario.keys = match entry.text()?.to_ascii_uppercase().as_str() {
                     "NO_KEY" => 0,
@@ -119,6 +137,27 @@ impl WorkloadFile {
             other => return check_ignorable(other).map(|()| false),
         }
         Ok(true)
+    }
+
+    /// As upstream, randomized payloads win over the file, which is the value of every record.
+    /// Returns a notice if the file cannot be used.
+    fn choose_payload(&mut self) -> Option<String> {
+        if self.is_randomized {
+            self.scenario.random_bytes_ratio = self.random_bytes_ratio;
+            return None;
+        }
+        let (path, size) = (Path::new(&self.payload_file), self.scenario.record_size_bytes);
+        let text = path.is_file().then(|| text::read(path, FileKind::Payload).ok()).flatten();
+        if text.is_some_and(|it| it.len() == size && !it.trim_end().contains('\n')) {
+            self.scenario.payload_file.clone_from(&self.payload_file);
+            return None;
+        }
+        (!self.payload_file.is_empty()).then(|| {
+        format!(
+            "ignoring payloadFile, which is no readable line of {size} bytes here; records hold \
+             random bytes that do not compress"
+        )
+    })
     }
 
     /// Turns clients per topic into totals. Returns a notice if topics have to share clients.
@@ -177,7 +216,9 @@ impl WorkloadFile {
 fn check_ignorable(name: &str) -> Parsed<()> {
     let word = name.to_ascii_lowercase().replace(['_', '-', '.', ' '], "");
     if UNSUPPORTED_ENDINGS.iter().any(|ending| word.ends_with(ending)) {
-        return Err("this key changes the load and is not supported; remove it".into());
+        return Err("this key changes the load and is not supported; remove it, and see \
+                    --record-sizes and --rate-steps"
+            .into());
     }
     let known = LOAD_KEYS.map(str::to_ascii_lowercase);
     let meant = nearest(&word, known.iter().map(String::as_str));

@@ -2,7 +2,7 @@
 
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 
-use super::{Workload, backlog};
+use super::{Mode, Workload, backlog};
 
 /// The flags of a command line that are fields of a scenario.
 #[derive(Clone, Debug)]
@@ -12,30 +12,34 @@ pub struct Overrides {
 
 impl Overrides {
     /// Changes the fields whose flags were given; lists grow, and a sweep loses such a field.
+    /// Returns a notice for each conflict between two settings, which says which one wins.
     ///
     /// # Errors
     /// Never: the values were checked when the command line was read.
-    pub fn apply_to(&self, scenario: &mut Workload) -> Result<(), Error> {
-        let lists = |scenario: &mut Workload| {
-            [
-                std::mem::take(&mut scenario.topic_config),
-                std::mem::take(&mut scenario.producer_property),
-                std::mem::take(&mut scenario.consumer_property),
-                std::mem::take(&mut scenario.vary),
-            ]
-        };
-        scenario.pin(|field| self.matches.try_contains_id(field).unwrap_or(false));
-        let own = lists(scenario);
+    pub fn apply_to(&self, scenario: &mut Workload) -> Result<Vec<String>, Error> {
+        let given = |field: &str| self.is_given(field);
+        let mut folded = scenario.fold_properties();
+        let mut notices = scenario.make_way_for_flags(&given);
+        scenario.pin(given);
+        let own = lists(scenario).map(std::mem::take);
         scenario.update_from_arg_matches(&self.matches)?;
-        let given = lists(scenario);
-        let [topic, producer, consumer, vary] =
-            [0, 1, 2, 3].map(|at| [&own[at][..], &given[at]].concat());
-        scenario.topic_config = topic;
-        scenario.producer_property = producer;
-        scenario.consumer_property = consumer;
-        scenario.vary = vary;
+        for (list, own) in lists(scenario).into_iter().zip(own) {
+            *list = [own, std::mem::take(list)].concat();
+        }
+        if given("mode") && scenario.mode == Mode::Saturate && scenario.varies("rate") {
+            scenario.pin(|field| field == "rate");
+            notices.push("--mode saturate has no rate, so the rate does not vary".to_owned());
+        }
+        folded.extend(scenario.fold_properties());
         scenario.size_backlog(&self.matches);
-        Ok(())
+        notices.extend(scenario.conflicts(&folded, &given));
+        Ok(notices)
+    }
+
+    /// Whether the command line has the flag of the scenario's key `field`.
+    #[must_use]
+    pub fn is_given(&self, field: &str) -> bool {
+        self.matches.try_contains_id(field).unwrap_or(false)
     }
 }
 
@@ -59,4 +63,15 @@ impl FromArgMatches for Overrides {
         self.matches = matches.clone();
         Ok(())
     }
+}
+
+fn lists(it: &mut Workload) -> [&mut Vec<String>; 6] {
+    [
+        &mut it.topic_config,
+        &mut it.producer_property,
+        &mut it.consumer_property,
+        &mut it.vary,
+        &mut it.header,
+        &mut it.limit,
+    ]
 }

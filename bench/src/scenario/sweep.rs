@@ -1,14 +1,30 @@
 //! The points of a sweep: a scenario with some of its fields at several values.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::LazyLock};
 
 use clap::ValueEnum;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_engine::{
+    config::topic_definition,
+    text::{is_secret, split_setting},
+};
+use millrace_net::client::{
+    config::{ConsumerConfig, ProducerConfig},
+    error::{ClientError, Result},
+    security::ClientSecurity,
+    transaction::TransactionConfig,
+};
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
-use super::Workload;
-use crate::settings::setting;
+use super::{
+    Workload,
+    conflicts::{PRODUCER_FIELDS, remove},
+};
+use crate::{compression, settings::setting};
+
+/// Every key of a scenario, with its default.
+pub(super) static FIELDS: LazyLock<Table> =
+    LazyLock::new(|| Table::try_from(Workload::default()).unwrap_or_default());
 
 /// Most points of a grid that is run, and of one that pairs are picked from.
 const POINTS_MAX: usize = 1_000;
@@ -34,10 +50,10 @@ impl Workload {
     /// # Errors
     /// When a field is unknown, or one of the points cannot be run.
     pub fn points(&self) -> Result<Vec<(Vec<String>, Self)>> {
-        let base = Self { vary: Vec::new(), ..self.clone() };
-        let base =
-            Table::try_from(base).map_err(|error| ClientError::invalid(error.to_string()))?;
-        let factors = self.factors(&base)?;
+        let factors = self.factors()?;
+        let base = Table::try_from(self.without_obstacles(&factors).0)
+            .map_err(|error| ClientError::invalid(error.to_string()))?;
+
         let sizes: Vec<usize> = factors.iter().map(|it| it.values.len()).collect();
         let count = sizes.iter().fold(1, |count, size| size.saturating_mul(count));
         let rows = match self.design {
@@ -53,53 +69,179 @@ impl Workload {
     }
 
     /// Of two for the same field the later counts: a flag goes before the file.
-    fn factors(&self, fields: &Table) -> Result<Vec<Factor<'_>>> {
+    fn factors(&self) -> Result<Vec<Factor<'_>>> {
         let mut factors: Vec<Factor<'_>> = Vec::new();
         for text in &self.vary {
             let (name, values) = setting("--vary", text)?;
             let factor =
-                Factor { name, field: field(name, fields)?, values: values.split(',').collect() };
-            if !self.topic.is_empty() && OF_TOPICS.contains(&&*factor.field) {
+                Factor { name, varied: Varied::named(name)?, values: values.split(',').collect() };
+            if !self.topic.is_empty() && factor.varied.needs_new_topic() {
                 return Err(ClientError::invalid(format!(
                     "--vary {name} needs a new topic for each value; remove --topic"
                 )));
             }
-            factors.retain(|it| it.field != factor.field);
+            factors.retain(|it| it.varied != factor.varied);
             factors.push(factor);
         }
         Ok(factors)
     }
 
+    /// The load without its sweep and without the settings that would override the varied values,
+    /// and a notice for each of those.
+    fn without_obstacles(&self, factors: &[Factor<'_>]) -> (Self, Vec<String>) {
+        let mut base = Self { vary: Vec::new(), ..self.clone() };
+        let notice = |factor: &Factor<'_>| {
+            let loser = match &factor.varied {
+                Varied::Field(key) => base.make_way_for(key, !self.varies("mode")),
+                Varied::Setting(name, owners) => {
+                    let losers: Vec<_> =
+                        owners.iter().filter_map(|it| remove(base.list(*it), &[name])).collect();
+                    losers.into_iter().next()
+                }
+            };
+            Some(format!("the varied values of {} win over {}", factor.name, loser?))
+        };
+        let notices = factors.iter().filter_map(notice).collect();
+        (base, notices)
+    }
+
+    /// A notice for each setting that gives way to the varied values.
+    pub(super) fn sweep_conflicts(&self) -> Vec<String> {
+        self.without_obstacles(&self.factors().unwrap_or_default()).1
+    }
+
+    fn list(&mut self, owner: Owner) -> &mut Vec<String> {
+        match owner {
+            Owner::Producer => &mut self.producer_property,
+            Owner::Consumer => &mut self.consumer_property,
+            Owner::Topic => &mut self.topic_config,
+        }
+    }
+
+    /// Whether `--vary` takes `name` for a setting of the producers.
+    pub(super) fn is_producer_setting(name: &str) -> bool {
+        Varied::named(name).is_ok_and(|varied| match varied {
+            Varied::Field(key) => PRODUCER_FIELDS.iter().any(|it| it.2 == key),
+            Varied::Setting(_, owners) => owners.contains(&Owner::Producer),
+        })
+    }
+
+    /// The values that the sweep gives the field `key`, as they were typed.
+    pub(super) fn varied_values(&self, key: &str) -> Option<&str> {
+        let mut settings = self.vary.iter().filter_map(|it| split_setting(it));
+        settings.rfind(|(name, _)| field(name).is_some_and(|it| it == key)).map(|it| it.1)
+    }
+
     /// Whether the sweep gives the field `key` its values.
     pub(super) fn varies(&self, key: &str) -> bool {
-        let mut pinned = self.clone();
-        pinned.pin(|field| field == key);
-        pinned.vary.len() < self.vary.len()
+        self.varied_values(key).is_some()
     }
 
     /// Ends the variation of the fields that are `given` one value.
     pub(super) fn pin(&mut self, given: impl Fn(&str) -> bool) {
-        let fields = Table::try_from(Self::default()).unwrap_or_default();
-        let varied = |text: &str| field(text.split_once('=')?.0, &fields).ok();
-        self.vary.retain(|text| !varied(text).is_some_and(|field| given(&field)));
+        self.vary.retain(|text| {
+            !text.split_once('=').and_then(|it| field(it.0)).is_some_and(|it| given(&it))
+        });
+    }
+
+    /// Ends the variation of the client settings that the native client lacks, and returns their
+    /// names.
+    pub(crate) fn remove_foreign_variations(&mut self) -> Vec<String> {
+        let name = |text: &str| text.split('=').next().unwrap_or_default().to_owned();
+        let is_foreign = |text: &mut String| {
+            matches!(Varied::named(&name(text)), Ok(Varied::Setting(name, owners))
+            if owners != [Owner::Topic] && Owner::all_of(&name).is_empty())
+        };
+        self.vary.extract_if(.., is_foreign).map(|it| name(&it)).collect()
     }
 }
 
 struct Factor<'s> {
     name: &'s str,
-    field: String,
+    varied: Varied,
     values: Vec<&'s str>,
 }
 
+/// What a name of `--vary` stands for.
+#[derive(PartialEq)]
+enum Varied {
+    /// A key of the scenario.
+    Field(String),
+    /// A setting of Kafka's, with those that get it.
+    Setting(String, Vec<Owner>),
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Owner {
+    Producer,
+    Consumer,
+    Topic,
+}
+
+impl Owner {
+    /// Those that are known to have a setting of this name. An error is about the empty value.
+    fn all_of(name: &str) -> Vec<Self> {
+        let of_producer = ProducerConfig::new("").set_if_known(name, "") != Ok(false)
+            || TransactionConfig::default().set_if_known(name, "") != Ok(false)
+            || compression::is_level(name);
+        let of_consumer = ConsumerConfig::new("").set_if_known(name, "") != Ok(false);
+        let of_topic = !of_producer && !of_consumer && topic_definition(name).is_ok();
+        let all =
+            [(of_producer, Self::Producer), (of_consumer, Self::Consumer), (of_topic, Self::Topic)];
+        all.into_iter().filter_map(|(has, owner)| has.then_some(owner)).collect()
+    }
+}
+
+impl Varied {
+    fn named(typed: &str) -> Result<Self> {
+        if let Some(key) = field(typed) {
+            return Ok(Self::Field(key));
+        }
+        let (name, owners) = match typed.split_once(':') {
+            Some(("producer", name)) => (name, vec![Owner::Producer]),
+            Some(("consumer", name)) => (name, vec![Owner::Consumer]),
+            Some(("topic", name)) => (name, vec![Owner::Topic]),
+            _ => (typed, Owner::all_of(typed)),
+        };
+        let cause = if is_secret(name)
+            || ClientSecurity::is_setting(name)
+            || name == "bootstrap.servers"
+        {
+            "addresses and security settings cannot vary; run each value by itself"
+        } else if owners.is_empty() {
+            "expected a flag or a setting, such as linger.ms=0,5; for a setting that only another \
+             client or broker has, write producer:NAME, consumer:NAME or topic:NAME"
+        } else {
+            return Ok(Self::Setting(name.to_owned(), owners));
+        };
+        Err(ClientError::invalid(format!("--vary {typed}: {cause}")))
+    }
+
+    fn needs_new_topic(&self) -> bool {
+        match self {
+            Self::Field(key) => OF_TOPICS.contains(&key.as_str()),
+            Self::Setting(_, owners) => owners.contains(&Owner::Topic),
+        }
+    }
+}
+
 /// The key that `name` stands for, written as in a file, as a flag or as Kafka's setting.
-fn field(name: &str, fields: &Table) -> Result<String> {
-    let plain = name.trim_end_matches(".requests.per.connection").replace(['.', '-'], "_");
+fn field(name: &str) -> Option<String> {
+    let of_producer = name
+        .strip_prefix("producer:")
+        .filter(|name| PRODUCER_FIELDS.iter().any(|it| it.0 == *name));
+    let plain = of_producer
+        .unwrap_or(name)
+        .trim_end_matches(".requests.per.connection")
+        .replace(['.', '-'], "_");
     let mut keys = ["", "_bytes", "_s", "_type"].into_iter().map(|unit| format!("{plain}{unit}"));
-    keys.find(|key| fields.get(key).is_some_and(|it| !it.is_array())).ok_or_else(|| {
-        ClientError::invalid(format!(
-            "--vary {name}: expected the name of a scenario flag, such as linger-ms=0,5"
-        ))
-    })
+    keys.find(|key| FIELDS.get(key).is_some_and(|it| !it.is_array()))
+}
+
+/// The one name that results give to what `--vary` calls `typed`: Kafka's, or the scenario's key.
+pub(crate) fn setting_name(typed: &str) -> String {
+    let Some(key) = field(typed) else { return typed.to_owned() };
+    PRODUCER_FIELDS.iter().find(|it| it.2 == key).map_or(key, |it| it.0.to_owned())
 }
 
 fn point(
@@ -107,15 +249,27 @@ fn point(
     factors: &[Factor<'_>],
     row: &[usize],
 ) -> Result<(Vec<String>, Workload)> {
-    let mut settings = Vec::new();
+    let (mut settings, mut properties) = (Vec::new(), Vec::new());
     for (factor, at) in factors.iter().zip(row) {
         let text = factor.values[*at].trim();
-        let number = text.parse::<Value>().ok().filter(|_| !fields[&factor.field].is_str());
-        fields.insert(factor.field.clone(), number.unwrap_or_else(|| text.into()));
+        match &factor.varied {
+            Varied::Field(key) => {
+                let number = text.parse::<Value>().ok().filter(|_| !fields[key].is_str());
+                fields.insert(key.clone(), number.unwrap_or_else(|| text.into()));
+            }
+            Varied::Setting(name, owners) => {
+                properties.extend(owners.iter().map(|owner| (*owner, format!("{name}={text}"))));
+            }
+        }
         settings.push(format!("{}={text}", factor.name));
     }
     let read = fields.try_into::<Workload>().map_err(|it| ClientError::invalid(it.message()));
-    match read.and_then(|scenario| scenario.validate().map(|()| scenario)) {
+    let complete = |mut scenario: Workload| {
+        properties.into_iter().for_each(|(owner, it)| scenario.list(owner).push(it));
+        let scenario = scenario.settled();
+        scenario.validate().map(|()| scenario)
+    };
+    match read.and_then(complete) {
         Ok(scenario) => Ok((settings, scenario)),
         Err(error) if settings.is_empty() => Err(error),
         Err(error) => Err(error.during(&format!("--vary {}", settings.join(" ")))),
@@ -177,6 +331,32 @@ mod tests {
             let refusal = points(&[text]).expect_err(text).to_string();
             assert!(refusal.starts_with("--vary") && !refusal.contains('\n'), "{refusal}");
         }
+    }
+
+    #[test]
+    fn any_client_or_topic_setting_can_vary() {
+        let vary = [
+            "enable.idempotence=true,false",
+            "fetch.min.bytes=7",
+            "segment.bytes=9999999",
+            "request.timeout.ms=900",
+            "topic:compression.type=zstd",
+            "compression.zstd.level=5",
+        ];
+        let found = points(&vary).expect("all are settings");
+        let load = &found[1].1;
+        assert_eq!(
+            load.producer_property,
+            ["enable.idempotence=false", "request.timeout.ms=900", "compression.zstd.level=5"]
+        );
+        assert_eq!(load.consumer_property, ["fetch.min.bytes=7", "request.timeout.ms=900"]);
+        assert_eq!(load.topic_config, ["segment.bytes=9999999", "compression.type=zstd"]);
+        for text in ["ssl.key.password=a,b", "producer:bootstrap.servers=a", "producer:nothing=1"] {
+            assert!(points(&[text]).is_err(), "{text}");
+        }
+        let vary = ["producer:metadata.broker.list=a", "retries=1", "topic:x=1"].map(str::to_owned);
+        let mut load = Workload { vary: vary.into(), ..Workload::default() };
+        assert_eq!(load.remove_foreign_settings(), ["producer:metadata.broker.list"]);
     }
 
     #[test]

@@ -42,7 +42,7 @@ fn flags_change_only_what_they_name() {
 fn every_field_is_a_flag() {
     let command = Overrides::augment_args(Command::new("run"));
     let flags: Vec<&str> = command.get_arguments().filter_map(clap::Arg::get_long).collect();
-    let text = Workload::default().to_toml();
+    let text = toml::to_string(&Workload::default()).expect("it is TOML");
     for field in text.lines().filter_map(|line| line.split(" = ").next()) {
         let flag = field.trim_end_matches("_bytes").replace('_', "-");
         let found = flags.contains(&&*flag) || flags.contains(&flag.trim_end_matches("-s"));
@@ -130,4 +130,51 @@ fn a_workload_of_the_openmessaging_benchmark_reads() {
     assert_eq!(read("producerRate: 0").expect("a search").mode, Mode::Sustainable);
     let error = read("name: a\ntopics: ten\n").expect_err("not a number");
     assert!(error.to_string().starts_with("w.yaml:2: topics: \"ten\""), "{error}");
+}
+
+/// The first point of the scenario `text` under `flags`, and the notices.
+fn settled(text: &str, flags: &str) -> (Workload, String) {
+    let command = Overrides::augment_args(Command::new("run").no_binary_name(true));
+    let matches = command.try_get_matches_from(flags.split_whitespace()).expect("known flags");
+    let mut scenario = Workload::parse("x.toml", text).expect("a scenario");
+    let notices = Overrides::from_arg_matches(&matches).expect("any").apply_to(&mut scenario);
+    (scenario.points().expect(flags).remove(0).1, notices.expect("checked").join("\n"))
+}
+
+#[test]
+fn a_conflict_has_one_winner_that_the_label_and_a_notice_name() {
+    let lingers = "producer_property = ['linger.ms=400']";
+    let alias = "driver = 'librdkafka'\nproducer_property = ['queue.buffering.max.ms=0.5']";
+    for (text, flags, label, notice) in [
+        ("", "--producer-property acks=1", "acks=1,", "property acks=1 wins over acks=all"),
+        (lingers, "", "linger.ms=400,", "property linger.ms=400 wins"),
+        (lingers, "--linger-ms 7", "linger.ms=7,", "linger.ms=7 of the command line wins"),
+        (lingers, "--vary linger-ms=0,5", "linger.ms=0,", "varied values of linger.ms win"),
+        (alias, "", "linger.ms=0.5,", ""),
+        (alias, "--vary linger.ms=1,2", "linger.ms=1,", "win over queue.buffering.max.ms=0.5"),
+        ("mode = 'saturate'", "--rate 100", "100 records/s", "--rate wins over mode=saturate"),
+        ("mode = 'saturate'", "--vary rate=7,8", "7 records/s", "win over mode=saturate"),
+        ("", "--mode saturate --rate 100", "maximum throughput", "--rate has no effect"),
+        ("record_sizes = '20-90'", "--record-size 50", "of 50 B", "wins over record_sizes"),
+        ("", "--ramp-from 5", "1000 records/s", "no effect without --arrivals ramp"),
+        (
+            "topic_config = ['flush.messages=9']",
+            "--vary durability=flushed",
+            "",
+            "flush.messages=9",
+        ),
+    ] {
+        let (load, notices) = settled(text, flags);
+        assert!(load.to_string().contains(label), "{flags}: {load}");
+        assert!(notices.contains(notice), "{flags}: {notices}");
+    }
+    assert_eq!(settled("", "--acks 1 --rate 5 --payload json").1, "");
+}
+
+#[test]
+fn a_stored_scenario_has_new_keys_only_if_they_are_used() {
+    let stored = Workload::default().to_toml();
+    assert_eq!(stored, toml::to_string(&Scenario::default()).expect("it is TOML"));
+    let (load, _) = settled("", "--payload json --header a=b --limit p99=5ms");
+    assert_eq!(Workload::parse("", &load.to_toml()), Ok(load));
 }

@@ -4,6 +4,7 @@
 //! Knows a broker by its address and its process id only.
 
 mod cluster;
+mod cpus;
 mod for_faults;
 mod nodes;
 
@@ -73,6 +74,8 @@ pub struct Target {
     /// Length of the load that it wants before any that counts, in seconds.
     pub preheat_s: u64,
     started: Option<Nodes>,
+    /// The CPUs that its processes are kept on; none if they share all with the clients.
+    pub(crate) cpus: Vec<usize>,
 }
 
 /// Starts the brokers of a run.
@@ -86,6 +89,14 @@ pub struct BrokerLauncher {
 
 /// Tells whether a startup should go on.
 type GoOn<'g> = &'g dyn Fn() -> bool;
+
+/// How brokers are started.
+#[derive(Clone, Copy)]
+struct Startup<'s> {
+    go_on: GoOn<'s>,
+    /// The CPUs of the brokers, or none for all.
+    cpus: &'s [usize],
+}
 
 /// The product and the number of nodes that a target of this kind starts; `None` for an address.
 fn product_of(kind: &str) -> Option<(Product, usize)> {
@@ -111,6 +122,7 @@ impl Target {
             prometheus: None,
             preheat_s: 0,
             started: None,
+            cpus: Vec::new(),
         }
     }
 
@@ -132,7 +144,28 @@ impl Target {
         launcher: &BrokerLauncher,
         go_on: &dyn Fn() -> bool,
     ) -> Result<Vec<Self>> {
-        let opened = lineup.targets.iter().map(|word| Self::open(word, launcher, go_on));
+        Self::open_all(lineup, launcher, Startup { go_on, cpus: &[] })
+    }
+
+    /// As [`Target::all_while`], but the brokers get half of the CPUs if that is enough for them. A
+    /// runner then keeps its clients on the other half.
+    ///
+    /// # Errors
+    /// As [`Target::all`].
+    pub fn all_on_own_cpus(
+        lineup: &Lineup,
+        launcher: &BrokerLauncher,
+        go_on: &dyn Fn() -> bool,
+    ) -> Result<Vec<Self>> {
+        Self::open_all(lineup, launcher, Startup { go_on, cpus: &cpus::for_brokers(lineup) })
+    }
+
+    fn open_all(
+        lineup: &Lineup,
+        launcher: &BrokerLauncher,
+        startup: Startup<'_>,
+    ) -> Result<Vec<Self>> {
+        let opened = lineup.targets.iter().map(|word| Self::open(word, launcher, startup));
         let mut targets = opened.collect::<Result<Vec<_>>>()?;
         if targets.is_empty() {
             let prometheus = lineup.prometheus.as_ref().map(|url| endpoint(url, &lineup.metrics));
@@ -149,7 +182,7 @@ impl Target {
         Ok(targets)
     }
 
-    fn open(word: &str, launcher: &BrokerLauncher, go_on: GoOn<'_>) -> Result<Self> {
+    fn open(word: &str, launcher: &BrokerLauncher, startup: Startup<'_>) -> Result<Self> {
         let parts = target_parts(word);
         let mut parts = parts.iter().map(String::as_str);
         let started = parts.next().and_then(product_of);
@@ -160,13 +193,12 @@ impl Target {
             check_names(&settings)?;
         }
         let target = match nodes {
-            1 => launcher.start_one(&name, go_on, |port, folder| match product {
+            1 => launcher.start_one(&name, startup, |port, folder| match product {
                 Product::Millrace => millrace(launcher, port, folder, &settings),
                 Product::Kafka => kafka(port, folder, &settings),
             }),
-            _ => {
-                launcher.start(&name, go_on, |it| cluster::nodes(launcher, product, it, &settings))
-            }
+            _ => launcher
+                .start(&name, startup, |it| cluster::nodes(launcher, product, it, &settings)),
         };
         let preheat_s = if product == Product::Kafka { JVM_PREHEAT_S } else { 0 };
         Ok(Self { preheat_s, ..target? })
@@ -188,7 +220,7 @@ impl Target {
     /// # Errors
     /// When it does not start.
     pub fn sink(launcher: &BrokerLauncher) -> Result<Self> {
-        launcher.start_one("sink", &|| true, |port, _| {
+        launcher.start_one("sink", Startup { go_on: &|| true, cpus: &[] }, |port, _| {
             let mut command = Command::new(&launcher.millrace);
             command.args(["bench", "sink", &format!("--port={port}")]);
             Ok(command)
@@ -297,10 +329,10 @@ impl BrokerLauncher {
     fn start_one(
         &self,
         name: &str,
-        go_on: GoOn<'_>,
+        startup: Startup<'_>,
         command: impl FnOnce(u16, &Path) -> io::Result<Command>,
     ) -> Result<Target> {
-        self.start(name, go_on, |folder| {
+        self.start(name, startup, |folder| {
             let port = free_port(&[])?;
             Ok(vec![(command(port, folder)?, port)])
         })
@@ -310,19 +342,21 @@ impl BrokerLauncher {
     fn start(
         &self,
         name: &str,
-        go_on: GoOn<'_>,
+        startup: Startup<'_>,
         nodes: impl FnOnce(&Path) -> io::Result<Vec<(Command, u16)>>,
     ) -> Result<Target> {
         let start = || {
             let folder = std::path::absolute(self.folder.join(format!("{:08x}", new_run())))?;
             let mut started = Nodes::new(folder)?;
-            for (command, port) in nodes(started.folder())? {
-                started.spawn(command, port)?;
+            let (nodes, Startup { go_on, cpus }) = (nodes(started.folder())?, startup);
+            let each = cpus.len() / nodes.len();
+            for (at, (command, port)) in nodes.into_iter().enumerate() {
+                started.spawn(command, port, &cpus[at * each..][..each])?;
             }
             let addresses: Vec<_> = (0..started.count()).map(|it| started.address(it)).collect();
             addresses.iter().try_for_each(|address| wait_for(&started, address, go_on))?;
             let at = Target::at(&addresses.join(","));
-            Ok(Target { name: name.to_owned(), started: Some(started), ..at })
+            Ok(Target { name: name.to_owned(), started: Some(started), cpus: cpus.to_vec(), ..at })
         };
         start().map_err(|error: io::Error| {
             ClientError::invalid(format!("cannot start {name}: {error}"))

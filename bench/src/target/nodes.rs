@@ -42,6 +42,8 @@ pub(crate) struct Nodes {
 struct Node {
     command: Command,
     port: u16,
+    /// Its CPUs, or none if it may use all.
+    cpus: Vec<usize>,
     process: Child,
     /// The counters of its current process at the last reading, and the sum over its earlier ones.
     current: Counters,
@@ -69,14 +71,27 @@ impl Nodes {
     }
 
     /// Starts one more node, which serves clients on `port`.
-    pub(super) fn spawn(&mut self, mut command: Command, port: u16) -> io::Result<()> {
+    pub(super) fn spawn(
+        &mut self,
+        mut command: Command,
+        port: u16,
+        cpus: &[usize],
+    ) -> io::Result<()> {
         let log = File::create(self.log(self.nodes.len()))?;
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         if let Some(watchdog) = &self.watchdog {
             command.process_group(pid(watchdog).as_raw());
         }
-        let (process, none) = (command.spawn()?, Counters::default());
-        self.nodes.push(Mutex::new(Node { command, port, process, current: none, earlier: none }));
+        let (process, none) = (super::cpus::on(cpus, || command.spawn())?, Counters::default());
+        let cpus = cpus.to_vec();
+        self.nodes.push(Mutex::new(Node {
+            command,
+            port,
+            cpus,
+            process,
+            current: none,
+            earlier: none,
+        }));
         Ok(())
     }
 
@@ -126,7 +141,8 @@ impl Nodes {
     pub fn restart(&self, index: usize) -> io::Result<()> {
         let mut node = self.node(index);
         assert!(node.has_exited(), "a node has one process at a time");
-        node.process = node.command.spawn()?;
+        let Node { command, cpus, process, .. } = &mut *node;
+        *process = super::cpus::on(cpus, || command.spawn())?;
         let ended = std::mem::take(&mut node.current);
         node.earlier.cpu += ended.cpu;
         node.earlier.switches += ended.switches;

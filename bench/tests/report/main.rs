@@ -28,6 +28,8 @@ fn between<'t>(text: &'t str, start: &str, end: &str) -> &'t str {
 #[test]
 fn a_page_needs_nothing_from_elsewhere() {
     let page = keep("report", &[sample::run(1, &[sample::STEADY, sample::SPIKY])]);
+    // The name of SVG's namespace is no address that a browser loads.
+    let page = page.replace("xmlns=%22http://www.w3.org/2000/svg%22", "");
     for foreign in ["http", "<script", "src=", "@import", "url(", "<link"] {
         let found = page.find(foreign).filter(|at| !page[*at..].starts_with("http-equiv"));
         assert_eq!(found.map(|at| &page[at..at + 60]), None, "{foreign}");

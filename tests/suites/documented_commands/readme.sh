@@ -17,3 +17,4 @@ printed '^identical$'
 inline 'millrace shims install'
 prints '^greetings$' ~/.local/bin/kafka-topics.sh --bootstrap-server localhost:9092 --list
 skip 'bench run' 'It measures for minutes. The suite bench_run runs the scenarios briefly.'
+skip 'bench tune' 'It measures for minutes. The suite bench_settings runs it briefly.'

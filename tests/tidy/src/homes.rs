@@ -166,6 +166,7 @@ const CLAP: &[&str] = &[
     "bench/src/load/mod.rs",
     "bench/src/released/scenario.rs",
     "bench/src/result/plan.rs",
+    "bench/src/round_trip.rs",
     "bench/src/scenario/",
     "tests/programs/src/bin/",
 ];

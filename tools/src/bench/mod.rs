@@ -3,6 +3,7 @@
 mod command_config;
 mod compare;
 mod report;
+mod round_trip;
 mod run;
 mod self_test;
 mod worker;
@@ -10,7 +11,7 @@ mod worker;
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
-use millrace_bench::load::{Load, Mode, Progress};
+use millrace_bench::load::{Load, Mode, PerfOptions, Progress, is_compression_level};
 use millrace_net::client::{
     config::{ConsumerConfig, ProducerConfig},
     security::PROTOCOL,
@@ -27,6 +28,9 @@ use crate::{
 /// Exit code of a run whose figures do not count.
 const INVALID_RUN: u8 = 3;
 
+/// Exit code of a valid run that missed a limit.
+const LIMIT_MISSED: u8 = 4;
+
 /// The time between the progress lines of Kafka's perf tests.
 const DEFAULT_REPORTING_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -36,9 +40,11 @@ const DEFAULT_REPORTING_INTERVAL: Duration = Duration::from_secs(5);
         small-latency --bootstrap-server HOST:9092")]
 pub enum Bench {
     /// Run a benchmark scenario and write a report
-    Run(Box<run::Run>),
-    /// Run a scenario with several parameter values and plot throughput against latency
-    Sweep(Box<run::Run>),
+    Run(Box<run::Limited>),
+    /// Find the producer settings that keep a latency limit at a rate, for each acks
+    Tune(Box<run::Tune>),
+    /// Run a scenario with several parameter values and show what each one does
+    Sweep(Box<run::Limited>),
     /// Find the highest throughput that keeps latency under a limit
     Knee(Box<run::Knee>),
     /// Repeat a stored run from its manifest; flags override the manifest
@@ -50,6 +56,7 @@ pub enum Bench {
     Worker(worker::Worker),
     /// Load one topic and print throughput, latency and CPU cost, like Kafka's perf tools
     Load(Box<Single>),
+    RoundTrip(Box<round_trip::RoundTrip>),
 }
 
 /// A load, and how to report it.
@@ -57,6 +64,8 @@ pub enum Bench {
 pub struct Single {
     #[command(flatten)]
     load: Load,
+    #[command(flatten)]
+    options: PerfOptions,
     /// Client properties file; --producer-property, --consumer-property and --bootstrap-server
     /// override it
     #[arg(long, value_name = "FILE")]
@@ -103,6 +112,8 @@ impl Bench {
         let _as_before = millrace_engine::io::probe::descriptors(0);
         match self {
             Self::Run(run) => run.run(),
+            Self::Tune(tune) => tune.run(),
+            Self::RoundTrip(trips) => trips.run(),
             Self::Sweep(run) => run.sweep(),
             Self::Knee(knee) => knee.run(),
             Self::Replay(replay) => replay.run(),
@@ -122,7 +133,11 @@ impl Single {
         self.load.bootstrap_server = bootstrap::servers(servers, zookeeper);
         self.take_file()?;
         let progress = self.progress();
-        let report = self.load.run_with_progress(progress)?;
+        self.options.is_as_kafka = self.as_kafka;
+        for line in self.load.notices() {
+            millrace_engine::notice!("millrace: {}", millrace_engine::text::escape_controls(&line));
+        }
+        let report = self.load.run_with(self.options, progress)?;
         let text =
             if self.as_kafka { report.as_kafka(!self.hide_header) } else { report.to_string() };
         let mut output = Output::new();
@@ -168,6 +183,7 @@ impl Single {
                 consumer.set_if_known(name, value)?
             } else {
                 producer.set_if_known(name, value)?
+                    || is_compression_level(name)
                     || TransactionConfig::default().set_if_known(name, value)?
             };
             if is_known {

@@ -35,6 +35,12 @@ enum Format {
     Csv,
     /// One line per run
     Summary,
+    /// The answer and the main figures, for a pull request or a CI job
+    Markdown,
+    /// The validity and the limits as JUnit XML
+    Junit,
+    /// Each chart as an SVG file, in the directory of --out
+    Svg,
 }
 
 impl Report {
@@ -45,6 +51,9 @@ impl Report {
         let text = match self.format {
             Format::Html => report::render_html(&runs),
             Format::Csv => report::render_csv(&runs),
+            Format::Markdown => report::render_markdown(&runs),
+            Format::Junit => report::render_junit(&runs),
+            Format::Svg => return self.write_charts(&runs),
             Format::Summary => runs.iter().map(|run| report::render_summary(run) + "\n").collect(),
         };
         if let Some(path) = &self.out {
@@ -57,6 +66,15 @@ impl Report {
         }
         output.bytes(text.as_bytes())?;
         output.flush()
+    }
+
+    fn write_charts(&self, runs: &[RunFigures]) -> Outcome {
+        let folder =
+            self.out.as_ref().ok_or_else(|| Failure::line("--format svg needs --out DIR"))?;
+        let write = |(name, file): (String, String)| fs::write(folder.join(name), file);
+        let written = fs::create_dir_all(folder)
+            .and_then(|()| report::render_charts(runs).into_iter().try_for_each(write));
+        written.map_err(|error| Failure::line(format!("--out {}: {error}", folder.display())))
     }
 }
 

@@ -1,19 +1,21 @@
-//! `millrace bench run`, `sweep`, `knee` and `replay`: loads on one or several targets, and files
-//! of what was found.
+//! `millrace bench run`, `sweep`, `tune`, `knee` and `replay`: loads on one or several targets, and
+//! files of what was found.
 
 use std::{
+    cell::Cell,
     fs,
     io::{self, IsTerminal, Write},
     path::PathBuf,
     sync::atomic::Ordering,
+    time::{Duration, Instant},
 };
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use millrace_bench::{
     report,
-    result::{Goal, Lineup, Manifest},
-    run::{FloorWriter, Progress, Recorded, Runner, check_search},
-    scenario::{self, Driver, Inputs, Overrides, Workload},
+    result::{Goal, Lineup, Manifest, Question, RunFigures},
+    run::{FloorWriter, Progress, Recorded, Runner, Samples, check_search, plan_tuning},
+    scenario::{self, Driver, Effort, Inputs, Overrides, Workload},
     target::{BrokerLauncher, Target},
 };
 use millrace_engine::{
@@ -22,16 +24,20 @@ use millrace_engine::{
 };
 use millrace_net::client::security::SecuritySettings;
 
-use super::{INVALID_RUN, command_config::CommandConfig, report::read, worker::Secret};
+use super::{
+    INVALID_RUN, LIMIT_MISSED, command_config::CommandConfig, report::read, worker::Secret,
+};
 use crate::{
     failure::{Failure, Outcome},
     output::Output,
     signal,
 };
 
+/// The time between two progress lines without a terminal.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+
 /// A scenario and what it is put on.
 #[derive(Debug, Args)]
-#[command(after_help = after_help())]
 pub struct Run {
     /// Name of a built-in scenario (see below), a TOML scenario file, or an OpenMessaging Benchmark
     /// YAML workload [default: 1,000 records/s of 1 KiB for 30 s, as changed by the flags]
@@ -47,8 +53,56 @@ pub struct Run {
     setup: Setup,
 }
 
+/// The same, with a latency limit as `knee` and `tune` take it.
+#[derive(Debug, Args)]
+#[command(after_help = after_help())]
+pub struct Limited {
+    /// Exit with code 4 if acknowledgement latency exceeds this many ms; short for --limit
+    #[arg(long, value_name = "MS")]
+    max_latency_ms: Option<f64>,
+    /// Percentile for --max-latency-ms: 50, 90, 99, 99.9 or 99.99
+    #[arg(long, value_name = "P", default_value_t = 99.0, requires = "max_latency_ms")]
+    percentile: f64,
+    #[command(flatten)]
+    run: Run,
+}
+
+/// The same, and what the producer settings are to achieve.
+#[derive(Debug, Args)]
+#[command(after_help = "This explores batch.size, linger.ms, acks and compression.type, in about \
+    five minutes for each target. Without a target it starts a broker. --vary replaces the values \
+    of a setting, and a flag such as --acks fixes it. Exit code 4 means that no settings keep the \
+    limit with the safest acks.")]
+pub struct Tune {
+    #[command(flatten)]
+    question: Question,
+    /// Try fewer values with fewer repetitions, in about a minute
+    #[arg(long)]
+    quick: bool,
+    #[command(flatten)]
+    run: Run,
+}
+
+/// What the loads are for.
+#[derive(Clone, Copy)]
+enum Purpose {
+    Measure,
+    Search(Goal),
+    Explore(Question),
+}
+
+/// Whether brokers and clients get separate CPUs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Cpus {
+    /// Brokers get half of the cores and clients the rest, if all targets are started here and fit
+    Auto,
+    /// All use all CPUs
+    Shared,
+}
+
 /// The same, and what is searched for.
 #[derive(Debug, Args)]
+#[command(after_help = after_help())]
 pub struct Knee {
     #[command(flatten)]
     goal: Goal,
@@ -85,6 +139,9 @@ struct Setup {
     /// directory on the broker's disk; the report shows its latency as the floor
     #[arg(long, value_name = "DIR", conflicts_with = "workers")]
     fsync_floor: Option<PathBuf>,
+    /// Whether the brokers that are started and the clients get separate CPUs
+    #[arg(long, value_enum, default_value = "auto")]
+    cpus: Cpus,
     /// Directory for report.html, result.json and the other output files; brokers started for the
     /// run keep their temporary data here
     #[arg(long, value_name = "DIR", default_value = "bench-result")]
@@ -98,56 +155,84 @@ fn after_help() -> String {
     let lines: String = known.map(|it| format!("  {:18}{}\n", it.name, it.description)).collect();
     format!(
         "Scenarios:\n{lines}\nExit code 3 means that the run is invalid: the requested rate \
-        was not sustained, a record was lost, or a fault failed."
+        was not sustained, a record was lost, or a fault failed. Exit code 4 means that a valid run \
+         missed a limit."
     )
 }
 
-impl Run {
+impl Limited {
     /// Measures the scenario, at each of its points if it has several.
     pub fn run(mut self) -> Outcome {
-        let scenario = self.scenario()?;
-        self.setup.measure(&scenario, None)
+        let (scenario, notices) = self.scenario()?;
+        self.run.setup.measure(&scenario, Purpose::Measure, notices)
     }
 
     /// The same, of one that must have them.
     pub fn sweep(mut self) -> Outcome {
-        let scenario = self.scenario()?;
+        let (scenario, notices) = self.scenario()?;
         if scenario.vary.is_empty() {
             return Err(Failure::line(
                 "the scenario varies no parameter; add --vary, for example --vary linger.ms=0,5,20",
             ));
         }
-        self.setup.measure(&scenario, None)
+        self.run.setup.measure(&scenario, Purpose::Measure, notices)
     }
 
-    /// Reads the files, and takes the driver file's address unless a flag names a target.
-    fn scenario(&mut self) -> Outcome<Workload> {
+    fn scenario(&mut self) -> Outcome<(Workload, Vec<String>)> {
+        let (mut scenario, notices) = self.run.scenario(None)?;
+        scenario.limit.extend(self.max_latency_ms.map(|ms| format!("p{}={ms}ms", self.percentile)));
+        Ok((scenario, notices))
+    }
+}
+
+impl Tune {
+    /// Explores.
+    pub fn run(mut self) -> Outcome {
+        let effort = if self.quick { Effort::Quick } else { Effort::Full };
+        let (scenario, notices) =
+            self.run.scenario(Some((self.question.max_latency_ms, effort)))?;
+        if !self.run.setup.names_a_target() {
+            self.run.setup.lineup.targets.push("millrace".to_owned());
+        }
+        self.run.setup.measure(&scenario, Purpose::Explore(self.question), notices)
+    }
+}
+
+impl Run {
+    /// Reads the files, and takes the driver file's address unless a flag names a target. Also
+    /// returns the notices about conflicting settings.
+    fn scenario(&mut self, tuning: Option<(f64, Effort)>) -> Outcome<(Workload, Vec<String>)> {
         let words = [&self.scenario, &self.driver_yaml, &self.driver_file];
         let words: Vec<&str> = words.into_iter().filter_map(Option::as_deref).collect();
         let security = self.setup.read_command_config()?;
-        let inputs = Inputs::read_secured(&words, Some(&self.setup.overrides), &security)?;
+        let flags = &self.setup.overrides;
+        let inputs = match tuning {
+            Some(tuning) => Inputs::read_for_tuning(&words, flags, &security, tuning)?,
+            None => Inputs::read_secured(&words, Some(flags), &security)?,
+        };
         for line in inputs.notices() {
             notice!("millrace: {line}");
         }
         if !self.setup.names_a_target() {
             self.setup.lineup.bootstrap_server = inputs.bootstrap_servers().map(str::to_owned);
         }
-        Ok(inputs.workload().clone())
+        Ok((inputs.workload().clone(), inputs.conflicts().to_vec()))
     }
 }
 
 impl Knee {
     /// Searches.
     pub fn run(mut self) -> Outcome {
-        let scenario = self.run.scenario()?;
-        self.run.setup.measure(&scenario, Some(self.goal))
+        let (scenario, notices) = self.run.scenario(None)?;
+        self.run.setup.measure(&scenario, Purpose::Search(self.goal), notices)
     }
 }
 
 impl Replay {
     /// Measures as the manifest says, where flags say nothing else.
     pub fn run(mut self) -> Outcome {
-        let Manifest { scenario_toml, lineup, goal, .. } = read(&self.result)?.manifest;
+        let RunFigures { manifest, advice, .. } = read(&self.result)?;
+        let Manifest { scenario_toml, lineup, goal, .. } = manifest;
         let (earlier, out) = (self.result.canonicalize().ok(), self.setup.out.canonicalize().ok());
         if out.is_some_and(|out| [Some(out.join("result.json")), Some(out)].contains(&earlier)) {
             return Err(Failure::line(
@@ -176,7 +261,8 @@ impl Replay {
             scenario = scenario.with_security(&security);
         }
         let applied = self.setup.overrides.apply_to(&mut scenario);
-        applied.map_err(|error| Failure::line(error.to_string()))?;
+        let notices = applied.map_err(|error| Failure::line(error.to_string()))?;
+        self.check_samples(&scenario)?;
         if (is_secured || scenario.is_secured()) && !(security.is_secured() && names_a_target) {
             return Err(Failure::line(
                 "a replay with TLS or SASL takes no credentials and no address from the result; \
@@ -191,7 +277,25 @@ impl Replay {
                 escape_controls(&missing)
             );
         }
-        self.setup.measure(&scenario, goal)
+        let purpose = advice.map(|it| Purpose::Explore(it.question)).or(goal.map(Purpose::Search));
+        self.setup.measure(&scenario, purpose.unwrap_or(Purpose::Measure), notices)
+    }
+
+    /// A result may come from anyone, so it does not decide which of the user's data is sent.
+    fn check_samples(&self, scenario: &Workload) -> Outcome {
+        let is_given = |key| self.setup.overrides.is_given(key);
+        let mut points = scenario.points()?.into_iter().map(|it| it.1);
+        let is_foreign = |it: Workload| {
+            !it.payload_file.is_empty() && !is_given("payload_file")
+                || !it.payload_topic.is_empty() && !is_given("payload_topic")
+        };
+        if points.any(is_foreign) {
+            return Err(Failure::line(
+                "a replay reads no file and no topic that the result names; pass --payload-file or \
+                 --payload-topic again, or choose a --payload",
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -209,13 +313,18 @@ impl Setup {
         Ok(security)
     }
 
-    fn measure(&mut self, scenario: &Workload, goal: Option<Goal>) -> Outcome {
+    fn measure(&mut self, scenario: &Workload, purpose: Purpose, notices: Vec<String>) -> Outcome {
         // Whatever can be refused is refused before a broker is started or an hour is spent.
-        goal.map_or_else(|| scenario.points().map(drop), |goal| check_search(scenario, goal))?;
+        let plan = match purpose {
+            Purpose::Measure => scenario.points().map(|_| None),
+            Purpose::Search(goal) => check_search(scenario, goal).map(|()| None),
+            Purpose::Explore(question) => plan_tuning(scenario, question).map(Some),
+        }?;
         self.lineup.fit_to(scenario)?;
-        if goal.is_some() && self.fsync_floor.is_some() {
-            return Err(Failure::line("--fsync-floor needs a single load, not a knee search"));
+        if !matches!(purpose, Purpose::Measure) && self.fsync_floor.is_some() {
+            return Err(Failure::line("--fsync-floor needs a single load, not a search"));
         }
+        let samples = Samples::of_files(scenario)?;
         let unwritable =
             |error| Failure::line(format!("cannot write to {}: {error}", self.out.display()));
         let trial = self.out.join(".trial");
@@ -223,9 +332,19 @@ impl Setup {
             .and_then(|()| fs::write(&trial, "\n"))
             .and_then(|()| fs::remove_file(&trial))
             .map_err(unwritable)?;
-        let found = self.loads(scenario, goal);
+        tell(&notices);
+        if let Some((loads, length)) = plan {
+            notice!(
+                "millrace: about {loads} loads on each target, in about {:.1} minutes",
+                length.as_secs_f64() / 60.0
+            );
+        }
+        let found = self.loads(scenario, purpose, samples);
         show("");
-        let found = found?;
+        let mut found = found?;
+        tell(&found.result.notices);
+        found.result.notices.splice(..0, notices);
+        found.result.hide_secrets();
         found.write(&self.out).map_err(unwritable)?;
         let busy = found.result.loads_on_a_busy_disk();
         if busy > 0 {
@@ -239,11 +358,10 @@ impl Setup {
         output.line(&report::render_summary(&found.result))?;
         output.line(&self.out.join("report.html").display().to_string())?;
         output.flush()?;
-        let invalid = |reason| Failure::Coded(format!("the run is invalid: {reason}"), INVALID_RUN);
-        found.result.invalid_reason.map_or(Ok(()), |reason| Err(invalid(reason)))
+        verdict(&found.result)
     }
 
-    fn loads(&self, scenario: &Workload, goal: Option<Goal>) -> Outcome<Recorded> {
+    fn loads(&self, scenario: &Workload, purpose: Purpose, samples: Samples) -> Outcome<Recorded> {
         let is_stopped = signal::flag().map_err(|error| Failure::line(error.to_string()))?;
         show(match scenario.driver {
             Driver::Native => "preparing",
@@ -258,18 +376,51 @@ impl Setup {
                 Failure::line(format!("--broker-binary {}: {error}", binary.display()))
             })?;
         }
-        let mut targets = Target::all_while(&self.lineup, &launcher, &go_on)?;
+        let mut targets = match self.cpus {
+            Cpus::Auto => Target::all_on_own_cpus(&self.lineup, &launcher, &go_on)?,
+            Cpus::Shared => Target::all_while(&self.lineup, &launcher, &go_on)?,
+        };
         targets[0].broker_pid = self.broker_pid.or(targets[0].broker_pid);
+        let logged = Cell::new(Instant::now());
         let on_progress = |progress: &Progress<'_>| {
+            if !io::stderr().is_terminal()
+                && progress.is_under_way()
+                && logged.get().elapsed() >= LOG_INTERVAL
+            {
+                logged.set(Instant::now());
+                notice!("{}", escape_controls(&progress.to_string()));
+            }
             show(&progress.to_string());
             go_on()
         };
         let runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &on_progress)?;
-        let mut runner = runner.with_fsync_floor(floor);
-        Ok(match goal {
-            Some(goal) => runner.search_knee(scenario, goal)?,
-            None => runner.execute(scenario)?,
+        let mut runner = runner.with_fsync_floor(floor).with_samples(samples);
+        Ok(match purpose {
+            Purpose::Measure => runner.execute(scenario)?,
+            Purpose::Search(goal) => runner.search_knee(scenario, goal)?,
+            Purpose::Explore(question) => runner.tune(scenario, question)?,
         })
+    }
+}
+
+fn tell(notices: &[String]) {
+    for line in notices {
+        notice!("millrace: {}", escape_controls(line));
+    }
+}
+
+/// The exit code of a result. A sweep that a signal stopped is invalid, because it lacks points.
+fn verdict(result: &RunFigures) -> Outcome {
+    let is_sweep = result.targets.iter().any(|it| it.point.is_some());
+    if let Some(cut) = result.cut_short.as_ref().filter(|_| result.valid || !is_sweep) {
+        return Err(Failure::line(format!("interrupted: {cut}; the result has the measured part")));
+    }
+    if let Some(reason) = &result.invalid_reason {
+        return Err(Failure::Coded(format!("the run is invalid: {reason}"), INVALID_RUN));
+    }
+    match result.missed_limits().join("; ") {
+        missed if missed.is_empty() => Ok(()),
+        missed => Err(Failure::Coded(escape_controls(&missed).into_owned(), LIMIT_MISSED)),
     }
 }
 

@@ -1,8 +1,8 @@
 //! Kafka's tools that send and read records, and those that measure how fast that goes.
 
 use super::tool::{
-    Effect, Flag, PLAIN, Takes, Tool, holds, ignored, perhaps, refused, refused_value, renamed,
-    same, sets, switch,
+    Effect, Flag, PLAIN, Takes, Tool, Words, holds, ignored, perhaps, refused, refused_value,
+    renamed, same, sets, switch,
 };
 
 /// All of them.
@@ -13,6 +13,7 @@ pub const TOOLS: &[Tool] = &[
     PRODUCER_PERF_TEST,
     CONSUMER_PERF_TEST,
     SHARE_CONSUMER_PERF_TEST,
+    E2E_LATENCY,
 ];
 
 /// Which cluster, under names old and new.
@@ -128,7 +129,10 @@ const PRODUCER_PERF_TEST: Tool = Tool {
             Flag { name: "throughput", takes: Takes::Value, effect: Effect::Becomes(rate) },
             Flag { name: "producer-props", takes: Takes::Several, effect: PROPERTY },
             Flag { name: "command-property", takes: Takes::Several, effect: PROPERTY },
-            refused_value("warmup-records", "use `millrace bench load --warmup SECONDS`"),
+            same("warmup-records"),
+            same("key-distribution"),
+            same("record-key-range"),
+            same("random-seed"),
             same("payload-file"),
             same("payload-delimiter"),
             switch("payload-monotonic"),
@@ -199,6 +203,42 @@ const SHARE_CONSUMER_PERF_TEST: Tool = Tool {
     },
     ..PLAIN
 };
+
+const E2E_LATENCY: Tool = Tool {
+    name: "kafka-e2e-latency",
+    command: &["bench", "round-trip"],
+    words: Words::Value("argument"),
+    flags: &[&[
+        same("bootstrap-server"),
+        same("zookeeper"),
+        same("command-config"),
+        same("topic"),
+        renamed("num-records", "records"),
+        renamed("producer-acks", "acks"),
+        same("record-size"),
+        same("record-key-size"),
+        same("record-header-key-size"),
+        same("record-header-size"),
+        same("num-headers"),
+    ]],
+    review: name_arguments,
+    ..PLAIN
+};
+
+/// Before Kafka 4.2 the tool took five or six arguments by their position, and it still does.
+fn name_arguments(flags: Vec<String>) -> Result<Vec<String>, String> {
+    const NAMES: [&str; 6] =
+        ["bootstrap-server", "topic", "records", "acks", "record-size", "command-config"];
+    let words: Vec<&str> = flags.iter().filter_map(|it| it.strip_prefix("--argument=")).collect();
+    if words.is_empty() {
+        return Ok(flags);
+    }
+    if words.len() != flags.len() || !(5..=6).contains(&words.len()) {
+        return Err("expected only flags, or HOST:PORT TOPIC RECORDS ACKS BYTES [FILE]".to_owned());
+    }
+    let given = NAMES.iter().zip(words).filter(|(_, word)| !word.is_empty());
+    Ok(given.map(|(name, word)| format!("--{name}={word}")).collect())
+}
 
 fn one_thread(count: &str) -> Result<Vec<String>, String> {
     if count == "1" { Ok(Vec::new()) } else { Err(QUEUE.to_owned()) }

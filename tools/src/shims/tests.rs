@@ -160,6 +160,11 @@ fn records_and_loads() {
              --command-config=f",
         ),
         (
+            "kafka-e2e-latency b:1 t 20 all 100 f",
+            "bench round-trip --bootstrap-server=b:1 --topic=t --records=20 --acks=all \
+             --record-size=100 --command-config=f",
+        ),
+        (
             "kafka-consumer-perf-test --topic t --messages 9 --timeout 500 --broker-list b:1",
             "bench load --mode=consume --as-kafka --partitions=-1 --topic=t --records=9 \
              --wait-ms=500 --bootstrap-server=b:1",

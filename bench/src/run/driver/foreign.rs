@@ -10,15 +10,17 @@ use std::{
 use millrace_net::client::error::{ClientError, Kind, Result};
 
 use super::{
-    Arrival, Consuming, Process, Producing,
+    Arrival, Consuming, Equipment, Process, Producing,
     settings::{Settings, add_security, consumer_settings, producer_settings},
 };
 use crate::{
     latency::nanoseconds,
     payload::Stamp,
+    quantity,
     recording::Way,
     run::{
         clock_anchor::ClockAnchor,
+        groups,
         job::{Clock, Job},
         layout::TopicPart,
         producers::Share,
@@ -30,6 +32,7 @@ const FAILED: u64 = 2;
 const DELIVERED: u64 = 3;
 const DONE: u64 = 4;
 const ERROR: u64 = 5;
+const SETTINGS: u64 = 6;
 
 /// As much as a driver writes at once.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -46,17 +49,18 @@ pub struct Client {
     topic: usize,
     events: BufReader<TcpStream>,
     has_started: bool,
+    /// What a producer says that its settings are.
+    settings: Settings,
 }
 
 impl Client {
     /// Has producer `number` connect.
-    pub fn producer(job: &Job, process: &Process, number: u32) -> Result<Self> {
-        let scenario = &job.scenario;
+    pub fn producer(with: Equipment<'_>, process: &Process, number: u32) -> Result<Self> {
+        let (job, scenario) = (with.job, &with.job.scenario);
         let stamp = Stamp { producer: number, sequence: 0, due: Duration::ZERO }.encode(job.run);
         let end = if scenario.mode == Mode::Saturate { scenario.end() } else { Duration::ZERO };
         let own = [
             (".stamp", u128::from_be_bytes(stamp) >> 64),
-            (".size", scenario.record_size_bytes as u128),
             (".keys", scenario.keys.into()),
             (".spin", scenario.pacer.spin().as_nanos()),
             (".saturate", end.as_nanos()),
@@ -65,22 +69,43 @@ impl Client {
         add_security(scenario.driver, &scenario.producer_security(), &mut settings)?;
         settings.extend(own.map(|(name, value)| (name.to_owned(), value.to_string())));
         let [topic] = job.topics_of(number)[..] else { return Err(several_topics()) };
-        Self::connect(job, process, topic, settings)
+        Self::connect(with, process, topic, settings)
     }
 
     /// Has a consumer of these partitions, from these offsets on, connect.
-    pub fn consumer(job: &Job, process: &Process, parts: &[TopicPart]) -> Result<Self> {
+    pub fn consumer(
+        with: Equipment<'_>,
+        process: &Process,
+        subscription: usize,
+        parts: &[TopicPart],
+    ) -> Result<Self> {
+        let job = with.job;
         let [TopicPart { number, name, starts }] = parts else { return Err(several_topics()) };
         let places: Vec<_> = starts.iter().map(|(index, at)| format!("{index}:{at}")).collect();
         let mut settings = consumer_settings(&job.scenario)?;
         add_security(job.scenario.driver, &job.scenario.consumer_security(), &mut settings)?;
         settings.insert(".assign".to_owned(), places.join(","));
-        let mut client = Self::connect(job, process, name, settings)?;
+        settings.insert(".work".to_owned(), (job.scenario.consumer_work_us * 1_000).to_string());
+        if job.scenario.joins_groups() {
+            let when = if job.joins_first() { "first" } else { "late" };
+            settings.insert(".join".to_owned(), when.to_owned());
+            settings.insert("group.id".to_owned(), groups::name(job, subscription));
+        }
+        let mut client = Self::connect(with, process, name, settings)?;
         client.topic = *number;
         Ok(client)
     }
 
-    fn connect(job: &Job, process: &Process, topic: &str, mut settings: Settings) -> Result<Self> {
+    fn connect(
+        with: Equipment<'_>,
+        process: &Process,
+        topic: &str,
+        mut settings: Settings,
+    ) -> Result<Self> {
+        let job: &Job = with.job;
+        if with.records.has_stamp_header() {
+            settings.insert(".stamp-header".to_owned(), String::new());
+        }
         settings.insert(".topic".to_owned(), topic.to_owned());
         settings.insert("bootstrap.servers".to_owned(), job.servers.clone());
         let events =
@@ -91,9 +116,18 @@ impl Client {
             topic: 0,
             events,
             has_started: false,
+            settings: Settings::new(),
         };
         client.events.get_ref().set_read_timeout(Some(READ_TIMEOUT)).map_err(gone)?;
-        client.event()?;
+        while client.event()?[0] == SETTINGS {
+            let line = client.text()?;
+            let Some((name, value)) = line.split_once('=') else { continue };
+            let value = quantity::acks(value)
+                .ok()
+                .filter(|_| name == "acks")
+                .unwrap_or_else(|| value.to_owned());
+            client.settings.insert(name.to_owned(), value);
+        }
         Ok(client)
     }
 
@@ -165,6 +199,7 @@ impl Producing for Client {
     }
 
     fn produce(&mut self, share: &mut Share<'_>) -> Result<()> {
+        share.handed.settings.clone_from(&self.settings);
         self.start(share.clock)?;
         let (socket, job) = (self.events.get_ref().try_clone().map_err(gone)?, share.job);
         thread::scope(|scope| {

@@ -10,19 +10,27 @@ mod settings;
 mod shared;
 mod transactional;
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use millrace_net::client::error::Result;
 pub use process::{Process, Processes};
 pub use settings::producer_settings;
-pub use shared::{create_groups, delete_groups};
 
 use super::{
     job::{Clock, Job},
     layout::TopicPart,
     producers::Share,
 };
-use crate::payload::Stamp;
+use crate::{payload::Stamp, records::Records};
+
+/// What a client of a load is made from.
+#[derive(Clone, Copy)]
+pub struct Equipment<'e> {
+    pub job: &'e Job,
+    pub records: &'e Arc<Records>,
+    /// The process of another client library, or `None` for the native one.
+    pub process: Option<&'e Process>,
+}
 
 /// A producer that is connected.
 pub trait Producing {
@@ -36,6 +44,11 @@ pub trait Producing {
 pub trait Consuming {
     /// Adds the next records of the run to `arrivals`; none if none came for a tenth of a second.
     fn poll(&mut self, clock: Clock, arrivals: &mut Vec<Arrival>) -> Result<()>;
+    /// Takes part in its group's rebalances until the load `has_started`. A driver's process does
+    /// that by itself.
+    fn join(&mut self, _has_started: &dyn Fn() -> bool) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// A record as a consumer got it; times are since the start of the load.
@@ -57,25 +70,27 @@ pub struct Arrival {
     pub delivered: Duration,
 }
 
-/// Connects producer `number` of `job`: in `process`, or without one here.
-pub fn producer(job: &Job, process: Option<&Process>, number: u32) -> Result<Box<dyn Producing>> {
-    Ok(match process {
-        Some(process) => Box::new(foreign::Client::producer(job, process, number)?),
-        None if job.scenario.has_transactions() => Box::new(transactional::producer(job, number)?),
-        None => Box::new(native::producer(job, number)?),
+/// Connects producer `number`.
+pub fn producer(with: Equipment<'_>, number: u32) -> Result<Box<dyn Producing>> {
+    Ok(match with.process {
+        Some(process) => Box::new(foreign::Client::producer(with, process, number)?),
+        None if with.job.scenario.has_transactions() => {
+            Box::new(transactional::producer(with, number)?)
+        }
+        None => Box::new(native::producer(with, number)?),
     })
 }
 
-/// As [`producer`], a consumer of these partitions from these offsets on.
+/// Connects a consumer of these partitions from these offsets on.
 pub fn consumer(
-    job: &Job,
-    process: Option<&Process>,
+    with: Equipment<'_>,
     subscription: usize,
     parts: &[TopicPart],
 ) -> Result<Box<dyn Consuming>> {
-    Ok(match process {
-        Some(process) => Box::new(foreign::Client::consumer(job, process, parts)?),
+    let job = with.job;
+    Ok(match with.process {
+        Some(process) => Box::new(foreign::Client::consumer(with, process, subscription, parts)?),
         None if job.scenario.is_queue() => Box::new(shared::Member::connect(job, subscription)?),
-        None => Box::new(native::Reader::connect(job, parts)?),
+        None => Box::new(native::Reader::connect(job, subscription, parts)?),
     })
 }

@@ -8,11 +8,14 @@ use std::{
 
 use millrace_net::client::{consumer::Consumer, error::Result, producer::DirectProducer};
 
-use super::{Arrival, Consuming, Producing};
+use super::{Arrival, Consuming, Equipment, Producing};
 use crate::{
-    payload::{Payload, Stamp},
+    compression,
+    payload::Stamp,
     recording::Way,
+    records::Stamper,
     run::{
+        groups,
         job::{Clock, Job},
         layout::TopicPart,
         producers::Share,
@@ -29,17 +32,20 @@ const UNATTENDED_MAX: Duration = Duration::from_micros(100);
 /// Our producer; the ticket of a record is its stamp and when it was handed over.
 pub struct Writer {
     producer: DirectProducer<(Stamp, Duration)>,
-    payload: Payload,
+    stamper: Stamper,
     polled_at: Instant,
 }
 
 /// Connects producer `number`.
-pub fn producer(job: &Job, number: u32) -> Result<Writer> {
+pub fn producer(Equipment { job, records, .. }: Equipment<'_>, number: u32) -> Result<Writer> {
     let config = job.scenario.producer(&job.servers)?;
     let security = job.scenario.producer_security().build()?;
+    let level = compression::level(&config, &job.scenario.producer_property)?;
+    let mut producer = DirectProducer::connect_secured(config, &job.topics_of(number), &security)?;
+    producer.set_compression_level(level);
     Ok(Writer {
-        producer: DirectProducer::connect_secured(config, &job.topics_of(number), &security)?,
-        payload: Payload::new(job.run, job.scenario.record_size_bytes),
+        producer,
+        stamper: Stamper::new(records.clone(), job.run),
         polled_at: Instant::now(),
     })
 }
@@ -61,12 +67,13 @@ impl Producing for Writer {
             };
             let Some(due) = due else { break };
             let stamp = Stamp { producer, sequence, due };
-            let key = stamp.key(job.scenario.keys).map(u64::to_be_bytes);
-            let key = key.as_ref().map(<[u8; 8]>::as_slice);
             let mut now = self.wait_until(now, clock.start() + due, share)?;
             let ticket = (stamp, clock.at(now));
-            while !self.producer.offer(now, key, self.payload.next(stamp), ticket)? {
+            while !share.is_stopped() && !self.offer(now, ticket)? {
                 now = self.poll(now + POLL, share)?;
+            }
+            if share.is_stopped() {
+                break;
             }
         }
         while !self.producer.is_idle() {
@@ -77,6 +84,11 @@ impl Producing for Writer {
 }
 
 impl Writer {
+    fn offer(&mut self, now: Instant, ticket: (Stamp, Duration)) -> Result<bool> {
+        let (key, value, headers) = self.stamper.record(ticket.0);
+        self.producer.offer_with_headers(now, key, value, &headers, ticket)
+    }
+
     /// Sees to the sockets from `now` until it is `due`; returns the time.
     fn wait_until(
         &mut self,
@@ -84,7 +96,7 @@ impl Writer {
         due: Instant,
         share: &mut Share<'_>,
     ) -> Result<Instant> {
-        while now < due || now > self.polled_at + UNATTENDED_MAX {
+        while now < due && !share.is_stopped() || now > self.polled_at + UNATTENDED_MAX {
             now = self.poll(due - share.job.scenario.pacer.spin(), share)?;
         }
         Ok(now)
@@ -112,25 +124,38 @@ impl Writer {
 
 /// Our consumer.
 pub struct Reader {
-    consumer: Consumer,
+    /// `None` only after it has been closed.
+    consumer: Option<Consumer>,
+    /// Records that came while it was joining its group.
+    early: Vec<Arrival>,
     /// By name, the number of each topic and the number that its partition 0 has in an arrival.
     topics: BTreeMap<String, (usize, i32)>,
     run: u32,
     /// Whether the clock is read for each record, and not only once for a batch.
     times_each_record: bool,
+    is_member: bool,
 }
 
 impl Reader {
     /// Connects one that reads these partitions from these offsets on.
-    pub fn connect(job: &Job, parts: &[TopicPart]) -> Result<Self> {
+    pub fn connect(job: &Job, subscription: usize, parts: &[TopicPart]) -> Result<Self> {
         let security = job.scenario.consumer_security().build()?;
-        let mut consumer =
-            Consumer::connect_secured(job.scenario.consumer(&job.servers)?, &security)?;
-        let starts = parts.iter().flat_map(|it| it.starts.iter().map(|start| (&*it.name, *start)));
-        let own: Vec<_> = starts.clone().map(|(topic, (index, _))| (topic, index)).collect();
-        consumer.assign(&own);
-        for (topic, (partition, offset)) in starts {
-            consumer.seek(topic, partition, offset)?;
+        let mut config = job.scenario.consumer(&job.servers)?;
+        if job.scenario.joins_groups() {
+            config.set("group.id", &groups::name(job, subscription))?;
+            config.allow_auto_create_topics = false;
+        }
+        let mut consumer = Consumer::connect_secured(config, &security)?;
+        if job.scenario.joins_groups() {
+            consumer.subscribe(&Vec::from_iter(parts.iter().map(|it| it.name.as_str())))?;
+        } else {
+            let starts =
+                parts.iter().flat_map(|it| it.starts.iter().map(|start| (&*it.name, *start)));
+            let own: Vec<_> = starts.clone().map(|(topic, (index, _))| (topic, index)).collect();
+            consumer.assign(&own);
+            for (topic, (partition, offset)) in starts {
+                consumer.seek(topic, partition, offset)?;
+            }
         }
         let (mut topics, mut first) = (BTreeMap::new(), 0);
         for part in parts {
@@ -144,7 +169,23 @@ impl Reader {
             // load exists yet.
             consumer.poll_each(Duration::ZERO, &mut |_| {})?;
         }
-        Ok(Self { consumer, topics, run: job.run, times_each_record: !has_backlog })
+        let (is_member, consumer) = (job.scenario.joins_groups(), Some(consumer));
+        Ok(Self {
+            consumer,
+            early: Vec::new(),
+            topics,
+            run: job.run,
+            times_each_record: !has_backlog,
+            is_member,
+        })
+    }
+}
+
+impl Drop for Reader {
+    /// A member commits and leaves. The result shows how far its group has committed.
+    fn drop(&mut self) {
+        let _committed_or_not =
+            self.consumer.take().filter(|_| self.is_member).map(Consumer::close);
     }
 }
 
@@ -156,11 +197,29 @@ fn keep_freed_memory() {
 }
 
 impl Consuming for Reader {
+    fn join(&mut self, has_started: &dyn Fn() -> bool) -> Result<()> {
+        let mut early = Vec::new();
+        while early.is_empty() && !has_started() {
+            self.poll(Clock::new(Instant::now()), &mut early)?;
+        }
+        self.early = early;
+        Ok(())
+    }
+
     fn poll(&mut self, clock: Clock, arrivals: &mut Vec<Arrival>) -> Result<()> {
-        self.consumer.poll_each(POLL, &mut |record| {
+        if !self.early.is_empty() {
+            arrivals.extend(self.early.drain(..).map(|it| Arrival {
+                readable: None,
+                delivered: clock.now(),
+                ..it
+            }));
+            return Ok(());
+        }
+        let Some(consumer) = &mut self.consumer else { return Ok(()) };
+        consumer.poll_each(POLL, &mut |record| {
             let Some(&(topic, first)) = self.topics.get(record.topic) else { return };
             let value = record.value.unwrap_or_default();
-            arrivals.extend(Stamp::read(self.run, value).map(|stamp| Arrival {
+            arrivals.extend(Stamp::find(self.run, record).map(|stamp| Arrival {
                 topic,
                 partition: first + record.partition,
                 stamp,
@@ -170,7 +229,7 @@ impl Consuming for Reader {
                 delivered: if self.times_each_record { clock.now() } else { Duration::ZERO },
             }));
         })?;
-        let readable = Some(clock.at(self.consumer.readable_at()));
+        let readable = Some(clock.at(consumer.readable_at()));
         arrivals.iter_mut().for_each(|arrival| arrival.readable = readable);
         if !self.times_each_record {
             let now = clock.now();

@@ -2,7 +2,7 @@
 
 use std::{
     hash::{BuildHasher, RandomState},
-    io::{self, BufRead, BufReader, Write},
+    io::{self, BufRead, BufReader, Read, Write},
     net::{Ipv4Addr, TcpStream},
     process::{Child, Command, Stdio},
     sync::Arc,
@@ -11,7 +11,9 @@ use std::{
 use millrace_net::client::error::{ClientError, Result};
 
 use super::settings::Settings;
-use crate::{cache, kafka::Installation, run::job::wake_on_time, scenario::Driver};
+use crate::{
+    cache, kafka::Installation, records::Records, run::job::wake_on_time, scenario::Driver,
+};
 
 const JAVA_HEAP_MIB: u32 = 1024;
 
@@ -99,6 +101,25 @@ impl Process {
     /// Its process id.
     pub fn pid(&self) -> u32 {
         self.child.id()
+    }
+
+    /// Gives it the records of the next load.
+    pub fn load_records(&self, records: &Records) -> Result<()> {
+        self.order(".records", &records.for_drivers())
+    }
+
+    /// Makes the producers of this load send nothing more.
+    pub fn stop(&self) -> Result<()> {
+        self.order(".stop", &[])
+    }
+
+    fn order(&self, name: &str, body: &[u8]) -> Result<()> {
+        let exchange = || {
+            let mut socket = self.open_client(&[(name.to_owned(), String::new())].into())?;
+            socket.write_all(body)?;
+            socket.read_exact(&mut [0; 48])
+        };
+        exchange().map_err(|error| ClientError::from_io("the driver process", &error))
     }
 
     /// Asks for a client; returns the connection to it.

@@ -47,7 +47,10 @@ pub fn producer_settings(scenario: &Workload) -> Result<Settings> {
 /// What a consumer is given; fails as [`Workload::consumer`].
 pub fn consumer_settings(scenario: &Workload) -> Result<Settings> {
     let client_id = scenario.consumer("")?.client.client_id;
-    let mut own = vec![("client.id", client_id.clone()), ("enable.auto.commit", "false".into())];
+    let mut own = vec![
+        ("client.id", client_id.clone()),
+        ("enable.auto.commit", scenario.joins_groups().to_string()),
+    ];
     own.push(("allow.auto.create.topics", "false".to_owned()));
     if scenario.driver == Driver::Librdkafka {
         // It assigns nothing without a group, and would rest for a second when its queue is full.

@@ -11,14 +11,13 @@ use millrace_net::client::{
     producer::{Callback, ProducerRecord},
 };
 
-use super::Producing;
+use super::{Equipment, Producing};
 use crate::{
-    payload::{Payload, Stamp},
+    compression,
+    payload::Stamp,
     recording::Way,
-    run::{
-        job::{Clock, Job},
-        producers::Share,
-    },
+    records::Stamper,
+    run::{job::Clock, producers::Share},
     scenario::Mode,
     transactions::{CommitAfter, Committer},
 };
@@ -32,13 +31,13 @@ type Finished = ((Stamp, Way, usize), Option<String>);
 /// A transactional producer.
 pub struct Writer {
     committer: Committer,
-    payload: Payload,
+    stamper: Stamper,
     /// Filled by callbacks. `buffer.memory` bounds what arrives between two sends.
     finished: Arc<Mutex<Vec<Finished>>>,
 }
 
 /// Connects producer `number`, which gets a transactional ID of its own.
-pub fn producer(job: &Job, number: u32) -> Result<Writer> {
+pub fn producer(Equipment { job, records, .. }: Equipment<'_>, number: u32) -> Result<Writer> {
     let scenario = &job.scenario;
     let mut transactions = scenario.transactions()?;
     let prefix = transactions.transactional_id.take();
@@ -47,9 +46,12 @@ pub fn producer(job: &Job, number: u32) -> Result<Writer> {
     let limits = CommitAfter::new(scenario.transaction_records, scenario.transaction_duration_ms);
     let config = scenario.producer(&job.servers)?;
     let (security, topics) = (scenario.producer_security().build()?, job.topics_of(number));
+    let level = compression::level(&config, &scenario.producer_property)?;
+    let committer = Committer::connect(config, &transactions, &security, limits, &topics)?;
+    committer.set_compression_level(level);
     Ok(Writer {
-        committer: Committer::connect(config, &transactions, &security, limits, &topics)?,
-        payload: Payload::new(job.run, scenario.record_size_bytes),
+        committer,
+        stamper: Stamper::new(records.clone(), job.run),
         finished: Arc::default(),
     })
 }
@@ -82,13 +84,20 @@ impl Writer {
             let Some(due) = due else { break };
             let due_at = clock.start() + due;
             self.wait_until(due_at, share)?;
+            if share.is_stopped() {
+                break;
+            }
             let stamp = Stamp { producer, sequence, due };
             let excused = self.committer.sendable_at(due_at) - due_at;
             let callback = self.callback(clock, stamp, clock.now().saturating_sub(excused));
-            let key = stamp.key(job.scenario.keys).map(u64::to_be_bytes);
-            let key = key.as_ref().map(<[u8; 8]>::as_slice);
-            let value = Some(self.payload.next(stamp));
-            let record = ProducerRecord { topic, key, value, ..ProducerRecord::default() };
+            let (key, value, headers) = self.stamper.record(stamp);
+            let record = ProducerRecord {
+                topic,
+                key,
+                value: Some(value),
+                headers: &headers,
+                ..ProducerRecord::default()
+            };
             self.committer.send(&record, callback, due >= job.scenario.warmup())?;
         }
         Ok(())
@@ -100,7 +109,7 @@ impl Writer {
             share.go_on()?;
             let until = due.min(Instant::now() + SLEEP_MAX);
             self.committer.sleep_until(until)?;
-            if until == due {
+            if until == due || share.is_stopped() {
                 return Ok(());
             }
         }

@@ -62,7 +62,7 @@ pub fn results(load: &Measurement, scenario: &Workload, repetition: u32) -> Vec<
 fn first_sequences(load: &Measurement, borders: &[Duration]) -> Vec<Vec<u64>> {
     let mut firsts = vec![Vec::new(); borders.len()];
     let Some(arrivals) = &load.arrivals else { return firsts };
-    for producer in 0..arrivals.producers {
+    for producer in 0..arrivals.producers() {
         let (mut schedule, mut sequence) = (arrivals.of_producer(producer).peekable(), 0);
         for (border, first) in borders.iter().zip(&mut firsts) {
             while schedule.next_if(|due| due < border).is_some() {
@@ -88,7 +88,7 @@ fn delivery(
     let count = |tally: &Tally| tally.within(span);
     FaultDelivery {
         acknowledged: missing_in(&Ledger::default()),
-        lost: received().map(|it| missing_in(&it.ledger)).sum(),
+        lost: received().filter(|_| !load.is_unchecked).map(|it| missing_in(&it.ledger)).sum(),
         duplicated: received().map(|it| count(&it.duplicated_by_time)).sum(),
         reordered: received().map(|it| count(&it.reordered_by_time)).sum(),
         failed: count(&load.handed.failed_by_time),

@@ -21,7 +21,7 @@ fn scenario() -> Workload {
 /// handed over 20 ms late, and the consumer gets those in `delivered`.
 fn load(late: std::ops::Range<u32>, delivered: impl Iterator<Item = u32>) -> Measurement {
     let scenario = scenario();
-    let mut load = Measurement { arrivals: scenario.schedule().ok(), ..Measurement::default() };
+    let mut load = Measurement { arrivals: scenario.timetable().ok(), ..Measurement::default() };
     let stamp = |at: u32| Stamp { producer: 0, sequence: at.into(), due: MS * at };
     for at in 0..10_000 {
         let (due, partition) = (MS * at, i32::from(at % 2 == 1));

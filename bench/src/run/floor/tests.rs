@@ -33,7 +33,7 @@ fn scenario() -> Workload {
 /// What the writer measures on such a disk, and the bytes of each commit.
 fn followed(takes: fn(Duration) -> Duration) -> (Turn, Vec<usize>) {
     let mut device = Simulated { now: Duration::ZERO, takes, commits: Vec::new() };
-    let arrivals = scenario().schedule().expect("there is no trace");
+    let arrivals = scenario().timetable().expect("there is no trace");
     (follow(&arrivals, &scenario(), &mut device).expect("no commit fails"), device.commits)
 }
 

@@ -56,6 +56,7 @@ fn load(is_lost: impl Fn(u32) -> bool) -> Measurement {
             partitions: vec![0],
             flush_messages: "1".to_owned(),
             is_new: true,
+            ..Topic::default()
         },
         ..Measurement::default()
     }

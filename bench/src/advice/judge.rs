@@ -1,0 +1,118 @@
+//! How the points of an exploration or a sweep compare, and when two of them tie.
+
+use crate::{
+    result::{Fit, Preference, Question, RepetitionFigures, TargetFigures},
+    spread::Spread,
+};
+
+/// The share of the limit that settings may use and still have room for another client or day.
+const ROOMY: f64 = 0.8;
+
+/// Medians that differ by less than this factor tie, however steady the repetitions are.
+const SAME: f64 = 1.05;
+
+pub fn settings_of(point: &TargetFigures) -> &[String] {
+    point.point.as_ref().map_or(&[], |it| &it.settings)
+}
+
+pub fn target_of(point: &TargetFigures) -> &str {
+    point.point.as_ref().map_or(&point.name, |it| &it.target)
+}
+
+/// The `acks` that its producers had: `all`, `1` or `0`.
+pub fn acks_of(point: &TargetFigures) -> &str {
+    point.client.get("acks").map(String::as_str).filter(|it| *it != "-1").unwrap_or("all")
+}
+
+/// Whether it is judged by its end-to-end latency. With `acks=0` nothing is acknowledged, and the
+/// producer's own latency ends at its socket.
+pub fn is_end_to_end(point: &TargetFigures) -> bool {
+    acks_of(point) == "0" && point.end_to_end_latency_us.is_some()
+}
+
+/// The latency by which it is judged, over its repetitions. In a sweep that is p99.
+pub fn latency_us(point: &TargetFigures) -> Spread {
+    let p99 = |it: &RepetitionFigures| {
+        if is_end_to_end(point) { it.end_to_end_p99_us } else { it.ack_p99_us }
+    };
+    let each: Vec<f64> = point
+        .repetitions
+        .iter()
+        .filter_map(|it| it.judged_latency_us.or_else(|| p99(it)))
+        .collect();
+    let end_to_end = point.end_to_end_latency_us.as_ref().filter(|_| is_end_to_end(point));
+    let whole = end_to_end.unwrap_or(&point.ack_latency_us).p99.filter(|_| each.is_empty());
+    Spread::of(each.into_iter().chain(whole))
+}
+
+/// The CPU time of the broker and the clients for each record. A remote broker's is not seen.
+pub fn cpu_us(point: &TargetFigures) -> Spread {
+    let sum = |it: &RepetitionFigures| {
+        let client = it.client_cpu_us_per_record.or(point.client_cpu_us_per_record)?;
+        Some(client + it.broker_cpu_us_per_record.unwrap_or(0.0))
+    };
+    Spread::of(point.repetitions.iter().filter_map(sum))
+}
+
+/// Its throughput over its repetitions, or over the whole measured seconds of a single one.
+pub fn records_per_s(point: &TargetFigures) -> Spread {
+    if point.repetitions.len() > 1 {
+        return Spread::of(point.repetitions.iter().map(|it| it.throughput_records_per_s));
+    }
+    let seconds = point.seconds.iter().filter(|it| !it.warm_up && it.due_records > 0);
+    let whole = point.throughput_records_per_s;
+    Spread {
+        median: whole,
+        ..Spread::of(seconds.map(|it| it.acknowledged_records as f64).chain([whole]))
+    }
+}
+
+/// Whether two figures cannot be told apart: their ranges overlap, or their medians are close.
+pub fn is_tie(one: Spread, other: Spread) -> bool {
+    let overlap = one.lowest <= other.highest && other.lowest <= one.highest;
+    overlap || one.median <= other.median * SAME && other.median <= one.median * SAME
+}
+
+pub fn fit(point: &TargetFigures, question: Question) -> Fit {
+    match latency_us(point).highest / (question.max_latency_ms * 1e3) {
+        share if point.valid && share <= ROOMY => Fit::Meets,
+        share if point.valid && share <= 1.0 => Fit::Barely,
+        _ => Fit::Misses,
+    }
+}
+
+/// What is minimized. Settings without room to spare compete only by their latency.
+fn cost(point: &TargetFigures, question: Question) -> Spread {
+    match question.prefer {
+        Preference::Cpu if fit(point, question) == Fit::Meets => cpu_us(point),
+        Preference::Bytes if fit(point, question) == Fit::Meets => {
+            Spread::of(point.stored_batches.as_ref().map(|it| it.stored_ratio))
+        }
+        _ => latency_us(point),
+    }
+}
+
+/// The points from best to worst. An unknown figure is the worst.
+pub fn ranked(mut points: Vec<&TargetFigures>, question: Question) -> Vec<&TargetFigures> {
+    let class = |it: &TargetFigures| (fit(it, question), !it.valid);
+    let cost = |it: &TargetFigures| cost(it, question).median.abs();
+    points.sort_by(|one, other| {
+        class(one).cmp(&class(other)).then(cost(one).total_cmp(&cost(other)))
+    });
+    points
+}
+
+/// The best point and those that tie with it. The lowest latency decides a tie.
+pub fn winner(
+    points: Vec<&TargetFigures>,
+    question: Question,
+) -> Option<(&TargetFigures, Vec<&TargetFigures>)> {
+    let mut tied = ranked(points, question);
+    let first = *tied.first()?;
+    tied.retain(|it| {
+        let is_alike = fit(it, question) == fit(first, question) && it.valid == first.valid;
+        std::ptr::eq(*it, first) || is_alike && is_tie(cost(it, question), cost(first, question))
+    });
+    tied.sort_by(|one, other| latency_us(one).median.total_cmp(&latency_us(other).median));
+    Some((tied.remove(0), tied))
+}

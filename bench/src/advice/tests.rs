@@ -1,0 +1,124 @@
+//! The exploration against a simulated broker whose best settings are known.
+
+use super::*;
+use crate::{
+    result::{Latency, Preference, RepetitionFigures, RunFigures, StoredBatches},
+    scenario::Workload,
+};
+
+/// The latency and the CPU time in microseconds of a load, given its phase and settings.
+type Model = fn(Phase, &Workload) -> (f64, f64);
+
+/// Lingering adds its time and saves CPU, larger batches save a little, and zstd costs much.
+pub fn plausible(_: Phase, load: &Workload) -> (f64, f64) {
+    let linger_ms = load.linger_ms as f64;
+    let acks_us = if load.acks == "all" { 3_000.0 } else { 1_000.0 };
+    let codec_us = if load.compression_type == "none" { 0.0 } else { 20.0 };
+    let batch_us = if load.batch_size_bytes > 16_384 { 0.0 } else { 5.0 };
+    (acks_us + linger_ms * 1e3, 5.0 + 40.0 / (1.0 + linger_ms) + codec_us + batch_us)
+}
+
+fn point(name: &str, phase: Phase, trial: &Trial, model: Model) -> TargetFigures {
+    let load = Workload::default().at(&trial.settings).expect("valid settings");
+    let (latency_us, cpu_us) = model(phase, &load);
+    let repetition = |noise: f64| RepetitionFigures {
+        judged_latency_us: Some(latency_us * noise),
+        client_cpu_us_per_record: Some(cpu_us * noise),
+        ..RepetitionFigures::default()
+    };
+    let stored_ratio = if load.compression_type == "none" { 1.0 } else { 0.3 };
+    let point = TargetFigures {
+        name: name.to_owned(),
+        valid: true,
+        phase: Some(phase),
+        throughput_records_per_s: 1e6 / cpu_us,
+        ack_latency_us: Latency { p99: Some(latency_us), ..Latency::default() },
+        client: [("acks".to_owned(), load.acks)].into(),
+        repetitions: [0.99, 1.0, 1.01].map(repetition).into(),
+        stored_batches: Some(StoredBatches { stored_ratio, ..StoredBatches::default() }),
+        ..TargetFigures::default()
+    };
+    point.at_point(&trial.settings)
+}
+
+/// An exploration of two targets that both behave as `model` says.
+pub fn explored(max_latency_ms: f64, prefer: Preference, model: Model) -> RunFigures {
+    let vary =
+        ["acks=1,all", "batch.size=16k,64k", "linger.ms=0,5,20", "compression.type=none,zstd"];
+    let scenario = Workload { vary: vary.map(str::to_owned).into(), ..Workload::default() };
+    let question = Question { max_latency_ms, percentile: 99.0, prefer, no_maximum: false };
+    let (names, mut targets) = (["one", "<two>"], Vec::new());
+    let mut measure = |phase, trials: &[Trial], points: &mut Vec<TargetFigures>| {
+        points.extend(trials.iter().map(|it| point(names[it.target], phase, it, model)));
+        Ok(())
+    };
+    let axes = scenario.axes().expect("producer settings");
+    let (mut advice, outcome) = explore(&axes, question, &names, &mut targets, &mut measure);
+    assert_eq!(outcome, Ok(()));
+    write_properties(&mut advice, &targets, &scenario);
+    RunFigures { valid: true, targets, advice: Some(advice), ..RunFigures::default() }
+}
+
+fn best(run: &RunFigures) -> &[Recommendation] {
+    &run.advice.as_ref().expect("it was explored").recommendations
+}
+
+#[test]
+fn the_cheapest_settings_with_room_under_the_limit_win_for_each_acks() {
+    let run = explored(27.0, Preference::Cpu, plausible);
+    let found: Vec<_> = best(&run).iter().map(|it| it.settings[..3].join(" ")).collect();
+    let each = ["acks=all batch.size=65536 linger.ms=5", "acks=1 batch.size=65536 linger.ms=20"];
+    assert_eq!(found, [each, each].concat());
+    assert!(best(&run).iter().all(|it| run.targets[it.point].phase == Some(Phase::Confirmation)));
+    assert!(best(&run)[0].properties.ends_with("linger.ms=5\ncompression.type=none\n"));
+    assert!(run.missed_limits().is_empty());
+}
+
+#[test]
+fn a_preference_for_bytes_carries_the_codec_to_every_acks() {
+    let run = explored(50.0, Preference::Bytes, plausible);
+    assert!(best(&run).iter().all(|it| it.settings[CODEC] == "compression.type=zstd"));
+}
+
+#[test]
+fn equal_costs_are_a_tie_that_latency_decides() {
+    let run = explored(50.0, Preference::Cpu, |_, it| {
+        (9_000.0 - it.batch_size_bytes as f64 / 100.0, 7.0)
+    });
+    assert!(best(&run).iter().all(|it| it.ties.len() == 1), "{:?}", best(&run));
+    assert!(best(&run)[0].properties.contains("# A tie: batch.size="));
+}
+
+#[test]
+fn a_lucky_screening_is_not_recommended() {
+    let run = explored(50.0, Preference::Cpu, |phase, load| match plausible(phase, load) {
+        (_, cpu_us) if phase == Phase::Confirmation && load.linger_ms > 0 => (60_000.0, cpu_us),
+        usual => usual,
+    });
+    assert!(best(&run).iter().all(|it| it.fit == Fit::Meets && it.settings[2] == "linger.ms=0"));
+}
+
+#[test]
+fn a_limit_that_nothing_keeps_is_missed_by_the_fastest_settings() {
+    let run = explored(2.0, Preference::Cpu, plausible);
+    assert_eq!((best(&run)[0].fit, best(&run)[1].fit), (Fit::Misses, Fit::Meets));
+    assert!(
+        best(&run)[0].properties.contains("MISSES") && best(&run)[0].settings[2] == "linger.ms=0"
+    );
+    assert_eq!(run.missed_limits().len(), 2);
+}
+
+#[test]
+fn what_a_level_can_lose_follows_the_topic() {
+    let says = |acks, values: [&str; 3]| {
+        let names = ["replication.factor", "min.insync.replicas", "flush.messages"];
+        properties::can_lose(
+            acks,
+            &names.into_iter().zip(values).map(|it| (it.0.into(), it.1.into())).collect(),
+        )
+    };
+    assert!(says("all", ["3", "2", "1"]).contains("at least 2 of 3 replicas"));
+    assert!(says("all", ["3", "1", "1"]).contains("the leader alone acknowledges"));
+    assert!(says("1", ["3", "2", "1"]).contains("change of leader"));
+    assert!(says("all", ["1", "2", "9"]).ends_with("a power cut loses the newest."));
+}

@@ -1,0 +1,184 @@
+//! Limits on the figures of a run, such as `p99=20ms` or `rate>=50k`.
+//!
+//! A figure that was not measured misses its limit, so that a gate never passes for lack of data.
+
+use millrace_engine::text::escape_controls;
+use millrace_net::client::error::{ClientError, Result};
+
+use crate::{
+    quantity::{self, Parsed},
+    report::units,
+    result::{Delivery, Latency, LimitCheck, TargetFigures},
+    scenario::Workload,
+};
+
+const FIGURES: &str = "expected p50, p90, p99, p99.9, p99.99, mean or max, which may follow \
+    end-to-end. or commit., or else rate, lost, duplicated, reordered, failed or gap";
+
+type Statistic = fn(&Latency) -> Option<f64>;
+
+const STATISTICS: [(&str, Statistic); 7] = [
+    ("p50", |it| it.p50),
+    ("p90", |it| it.p90),
+    ("p99", |it| it.p99),
+    ("p99.9", |it| it.p99_9),
+    ("p99.99", |it| it.p99_99),
+    ("mean", |it| it.mean),
+    ("max", |it| it.max),
+];
+
+#[derive(Clone, Copy)]
+enum Figure {
+    Ack(Statistic),
+    EndToEnd(Statistic),
+    Commit(Statistic),
+    Rate,
+    Count(fn(&Delivery) -> u64),
+    /// The longest time without acknowledgements in any fault.
+    Gap,
+}
+
+/// A bound on one figure: a lower one for the rate, and an upper one for all others.
+pub struct Limit<'t> {
+    text: &'t str,
+    name: &'t str,
+    figure: Figure,
+    bound: f64,
+    is_strict: bool,
+}
+
+fn figure(name: &str) -> Option<Figure> {
+    let statistic = |name: &str| STATISTICS.iter().find(|it| it.0 == name).map(|it| it.1);
+    Some(match (name, name.split_once('.')) {
+        ("rate", _) => Figure::Rate,
+        ("gap", _) => Figure::Gap,
+        ("lost", _) => Figure::Count(|it| it.lost),
+        ("duplicated", _) => Figure::Count(|it| it.duplicated),
+        ("reordered", _) => Figure::Count(|it| it.reordered),
+        ("failed", _) => Figure::Count(|it| it.failed),
+        (_, Some(("end-to-end" | "e2e", rest))) => Figure::EndToEnd(statistic(rest)?),
+        (_, Some(("commit", rest))) => Figure::Commit(statistic(rest)?),
+        (_, Some(("ack", rest))) => Figure::Ack(statistic(rest)?),
+        _ => Figure::Ack(statistic(name)?),
+    })
+}
+
+/// A time in microseconds. It needs a unit, because ms and s are equally likely.
+fn microseconds(text: &str) -> Parsed<f64> {
+    let units = [("us", 1.0), ("\u{b5}s", 1.0), ("ms", 1e3), ("s", 1e6)];
+    let scaled =
+        |(unit, us): (&str, f64)| Some(text.strip_suffix(unit)?.trim().parse::<f64>().ok()? * us);
+    let time = units.into_iter().find_map(scaled);
+    time.ok_or_else(|| "expected a time with its unit, such as 20ms, 0.5ms or 1s".to_owned())
+}
+
+fn refusal(text: &str, cause: &str) -> ClientError {
+    ClientError::invalid(escape_controls(&format!("--limit {text}: {cause}")))
+}
+
+impl<'t> Limit<'t> {
+    pub fn parse(text: &'t str) -> Result<Self> {
+        let is_sign = |letter| matches!(letter, '<' | '>' | '=');
+        let at = text
+            .find(is_sign)
+            .ok_or_else(|| refusal(text, "expected a figure and a value, such as p99=20ms"))?;
+        let (name, rest) = (text[..at].trim(), &text[at..]);
+        let value = rest.trim_start_matches(is_sign);
+        let sign = &rest[..rest.len() - value.len()];
+        let figure = figure(&name.to_ascii_lowercase()).ok_or_else(|| refusal(text, FIGURES))?;
+        let (bound, signs) = match figure {
+            Figure::Rate => (quantity::rate(value), ["=", ">=", ">"]),
+            Figure::Count(_) => (quantity::count(value).map(|it| it as f64), ["=", "<=", "<"]),
+            _ => (microseconds(value.trim()), ["=", "<=", "<"]),
+        };
+        let bound = bound.map_err(|expected| refusal(text, &expected))?;
+        if !signs.contains(&sign) {
+            return Err(refusal(
+                text,
+                &format!("expected one of {} after {name}", signs.join(" ")),
+            ));
+        }
+        if !(bound.is_finite() && bound >= 0.0) {
+            return Err(refusal(text, "expected a value of 0 or more"));
+        }
+        Ok(Self { text, name, figure, bound, is_strict: sign == signs[2] })
+    }
+
+    /// Fails if `scenario` does not measure the figure.
+    pub fn check_against(&self, scenario: &Workload) -> Result<()> {
+        let cause = match self.figure {
+            Figure::EndToEnd(_) if scenario.consumers == 0 || scenario.has_backlog() => {
+                "no consumer reads during this load; add --consumers 1"
+            }
+            Figure::Commit(_) if !scenario.has_transactions() => "this load has no transactions",
+            Figure::Gap if scenario.faults.is_empty() => "this load has no faults",
+            _ => return Ok(()),
+        };
+        Err(refusal(self.text, cause))
+    }
+
+    pub fn judge(&self, target: &TargetFigures) -> LimitCheck {
+        let (measured, format): (_, fn(f64) -> String) = match self.figure {
+            Figure::Ack(of) => (of(&target.ack_latency_us), units::duration),
+            Figure::EndToEnd(of) => {
+                (target.end_to_end_latency_us.as_ref().and_then(of), units::duration)
+            }
+            Figure::Commit(of) => (target.commit_latency_us.as_ref().and_then(of), units::duration),
+            Figure::Rate => (Some(target.throughput_records_per_s), units::whole),
+            Figure::Count(of) => (Some(of(&target.delivery) as f64), units::whole),
+            Figure::Gap => {
+                let gaps =
+                    target.faults.iter().map(|it| it.longest_gap.map_or(0.0, |it| it.length_us));
+                (gaps.reduce(f64::max), units::duration)
+            }
+        };
+        let is_least = matches!(self.figure, Figure::Rate);
+        let holds = measured.is_some_and(|it| {
+            if it == self.bound { !self.is_strict } else { (it > self.bound) == is_least }
+        });
+        let outcome = match measured {
+            Some(value) => format!("{} was {}", self.name, format(value).replace('\u{a0}', " ")),
+            None => format!("too few records were measured for {}", self.name),
+        };
+        LimitCheck { limit: self.text.to_owned(), measured, holds, outcome }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_limit_is_a_maximum_except_for_the_rate_and_missing_data_misses_it() {
+        let target = TargetFigures {
+            throughput_records_per_s: 1_000.0,
+            ack_latency_us: Latency { p99: Some(1_500.0), ..Latency::default() },
+            delivery: Delivery { duplicated: 2, ..Delivery::default() },
+            ..TargetFigures::default()
+        };
+        let holds = |text| Limit::parse(text).expect(text).judge(&target).holds;
+        assert_eq!(
+            ["p99=1.5ms", "P99 < 2 ms", "rate=1k", "rate>999", "lost=0"].map(holds),
+            [true; 5]
+        );
+        let missed = ["p99<1500us", "rate>=1001", "duplicated=1", "p99.9=1s", "e2e.p99=1s"];
+        assert_eq!(missed.map(holds), [false; 5]);
+    }
+
+    #[test]
+    fn a_bad_limit_is_refused_with_its_cause() {
+        for (text, cause) in [
+            ("p99", "a figure and a value"),
+            ("p95=1ms", "expected p50, p90"),
+            ("p99=20", "with its unit"),
+            ("p99>20ms", "one of = <= <"),
+            ("rate<5", "one of = >= >"),
+            ("p99=-1ms", "0 or more"),
+            ("lost=some", "a whole number"),
+            ("gap=1s", "no faults"),
+        ] {
+            let checked = Limit::parse(text).and_then(|it| it.check_against(&Workload::default()));
+            assert!(checked.is_err_and(|it| it.to_string().contains(cause)), "{text}");
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! A result as Markdown, for a pull request or the summary of a CI job.
+
+use millrace_engine::text::escape_controls;
+
+use super::{
+    advice, answer, backlog, faults, host, points::Series, summary, sweep, target_view::TargetView,
+    units,
+};
+use crate::result::RunFigures;
+
+/// `text` as Markdown that shows it unchanged, on one line.
+fn plain(text: &str) -> String {
+    let mut out = String::new();
+    for letter in escape_controls(text).replace('\u{a0}', " ").chars() {
+        if "\\`*_[]<>|#&~!$@".contains(letter) {
+            out.push('\\');
+        }
+        out.push(letter);
+    }
+    out
+}
+
+fn table(rows: &[Vec<String>]) -> String {
+    let line = |cells: &Vec<String>| {
+        format!("| {} |", cells.iter().map(|it| plain(it)).collect::<Vec<_>>().join(" | "))
+    };
+    let mut lines: Vec<String> = rows.iter().map(line).collect();
+    lines.insert(1, format!("|{}", "---|".repeat(rows[0].len())));
+    lines.join("\n")
+}
+
+fn figures(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
+    let row = |view: &TargetView<'_>| {
+        let (target, ack) = (view.target, &view.target.ack_latency_us);
+        let end_to_end = target.end_to_end_latency_us.as_ref().and_then(|it| it.p99);
+        let times = [ack.p50, ack.p99, ack.p99_9, end_to_end, target.broker_cpu_us_per_record];
+        let mut cells = vec![view.label(), units::whole(target.throughput_records_per_s)];
+        cells.extend(times.map(|it| units::or_missing(it, units::duration)));
+        cells.push(format!("{} / {}", target.delivery.lost, target.delivery.duplicated));
+        cells
+    };
+    let titles = [
+        "Target",
+        "Records/s",
+        "Ack p50",
+        "p99",
+        "p99.9",
+        "End-to-end p99",
+        "Broker CPU per record",
+        "Lost / duplicated",
+    ];
+    std::iter::once(titles.map(str::to_owned).to_vec()).chain(views.iter().map(row)).collect()
+}
+
+fn advised(all: &[Series<'_>], blocks: &mut Vec<String>) {
+    let winners = advice::winners(all);
+    for own in winners.chunk_by(|one, next| one.best.target == next.best.target) {
+        let [before, settings, after] = own[0].claim().map(|it| plain(&it));
+        blocks.push(format!("{before}**{settings}**{after}"));
+        let findings =
+            own[0].findings().into_iter().map(|it| format!("- **{}.** {}", it.0, plain(&it.1)));
+        blocks.push(findings.collect::<Vec<_>>().join("\n"));
+    }
+    blocks.push(table(&advice::rows(&winners)));
+    for winner in &winners {
+        // No line can end an indented block, as one could end a fenced block.
+        let lines = winner.best.properties.lines().map(|it| format!("    {}", escape_controls(it)));
+        blocks.push(format!("### {}", plain(&winner.view().name)));
+        blocks.push(lines.collect::<Vec<_>>().join("\n"));
+    }
+}
+
+fn blocks(run: &RunFigures) -> Vec<String> {
+    let (views, all) = (TargetView::all(&[run]), Series::all(&[run]));
+    let mut blocks = vec![format!("## {}", plain(&answer::title(run))), plain(&run.manifest.load)];
+    let mut warn = |title: &str, text: &str| blocks.push(format!("**{title}:** {}", plain(text)));
+    run.invalid_reason.iter().for_each(|it| warn("Invalid", it));
+    run.cut_short.iter().for_each(|it| warn("Cut short", it));
+    run.missed_limits().iter().for_each(|it| warn("Limit missed", it));
+    run.notices.iter().for_each(|it| warn("Notice", it));
+    blocks.extend(summary::knees(run).iter().map(|it| plain(it)));
+    if let Some(found) = &run.advice {
+        advised(&all, &mut blocks);
+        blocks.push(plain(&advice::rule(found)));
+        return blocks;
+    }
+    if run.manifest.goal.is_none() && run.targets.iter().any(|it| it.point.is_some()) {
+        blocks.push(table(&sweep::best_rows(&sweep::bests(&all))));
+    }
+    blocks.push(if backlog::is_all(&views) {
+        plain(&summary::render_summary(run))
+    } else {
+        table(&figures(&views))
+    });
+    for view in &views {
+        let blame = host::blame(view.target).map(|it| format!("{}: {it}", view.name));
+        blocks.extend(
+            faults::lines(view).into_iter().chain(blame).map(|it| format!("- {}", plain(&it))),
+        );
+    }
+    blocks
+}
+
+/// A section for each run, with its answer and its main figures.
+pub fn render_markdown(runs: &[RunFigures]) -> String {
+    let blocks: Vec<String> = runs.iter().flat_map(blocks).filter(|it| !it.is_empty()).collect();
+    blocks.join("\n\n") + "\n"
+}

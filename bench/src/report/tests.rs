@@ -1,0 +1,44 @@
+//! The outputs of an exploration, and the sentence about the host.
+
+use super::*;
+use crate::{
+    advice::tests::{explored, plausible},
+    result::{HostFigures, Latency, Preference, RunFigures, TargetFigures},
+};
+
+#[test]
+fn every_output_of_an_exploration_has_its_answer_and_keeps_names_text() {
+    let run = explored(27.0, Preference::Cpu, plausible);
+    let runs = [RunFigures::from_json(&run.to_json()).expect("our own format")];
+    let (page, markdown) = (render_html(&runs), render_markdown(&runs));
+    for text in [&page, &markdown, &render_summary(&runs[0])] {
+        let text = text.replace('\u{a0}', " ");
+        assert!(text.contains("batch.size=65536, linger.ms=5, compression.type=none"), "{text}");
+        assert!(text.contains("It adds 2 ms: p99 is 8 ms against 6 ms with acks=1"), "{text}");
+        assert!(text.contains("From 0 to 20 ms, p99 goes from 3 ms to 23 ms"), "{text}");
+    }
+    assert!(
+        !page.contains("<two>") && !page.contains("NaN") && markdown.contains("On \\<two\\> with")
+    );
+    let charts = render_charts(&runs);
+    let count = |part: &str| charts.iter().filter(|it| it.0.contains(part)).count();
+    assert_eq!([count("latency-by-batch-size-and-linger"), count("maximum-records-s-by")], [4, 4]);
+    assert_eq!(page.matches("Save as SVG").count(), charts.len());
+    assert!(charts.iter().all(|it| it.1.starts_with("<svg xmlns=") && !it.1.contains("<two>")));
+    assert!(
+        render_csv(&runs).contains(",target,phase,acks,linger.ms,batch.size,compression.type,")
+    );
+}
+
+#[test]
+fn the_host_is_blamed_only_for_a_tail_that_its_stalls_reach() {
+    let blame = |stall_p99_us| {
+        host::blame(&TargetFigures {
+            ack_latency_us: Latency { p50: Some(1e3), p99: Some(9e3), ..Latency::default() },
+            host: Some(HostFigures { stall_p99_us, ..HostFigures::default() }),
+            ..TargetFigures::default()
+        })
+    };
+    assert!(blame(6e3).is_some_and(|it| it.starts_with("stalls of the host explain the tail")));
+    assert_eq!([blame(3e3), blame(0.0)], [None, None]);
+}

@@ -1,0 +1,86 @@
+//! The producer settings that `millrace bench tune` recommends.
+
+use serde::{Deserialize, Serialize};
+
+use super::Question;
+
+/// What an exploration measured a point for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Phase {
+    /// One short load for each combination.
+    Screening,
+    /// Repeated loads that change one setting of [`Advice::base`].
+    Effect,
+    /// Repeated, longer loads of the best settings.
+    Confirmation,
+    /// Maximum throughput.
+    Maximum,
+}
+
+impl Phase {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Screening => "screening",
+            Self::Effect => "effect",
+            Self::Confirmation => "confirmation",
+            Self::Maximum => "maximum",
+        }
+    }
+}
+
+/// How settings stand to the latency limit, from best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Fit {
+    /// Every repetition left at least a fifth of the limit unused.
+    Meets,
+    /// Every repetition kept the limit.
+    Barely,
+    /// A repetition exceeded the limit or did not sustain the rate.
+    #[default]
+    Misses,
+}
+
+/// The answer of an exploration.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Advice {
+    /// What was asked.
+    pub question: Question,
+    /// The settings from which the points of the effects and the maximum change one at a time.
+    pub base: Vec<String>,
+    /// One for each target and `acks`, the safest `acks` of each target first.
+    pub recommendations: Vec<Recommendation>,
+}
+
+impl Advice {
+    /// The recommendation with the safest `acks` of each target.
+    pub(crate) fn safest(&self) -> impl Iterator<Item = &Recommendation> {
+        self.recommendations.chunk_by(|one, next| one.target == next.target).map(|it| &it[0])
+    }
+}
+
+/// The best settings of one target with one `acks`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Recommendation {
+    /// The name of the target.
+    pub target: String,
+    /// `all`, `1` or `0`.
+    pub acks: String,
+    /// The settings, as `name=value`.
+    pub settings: Vec<String>,
+    /// The index of the confirming point in `targets`.
+    pub point: usize,
+    /// How they stand to the limit. If none keep it, these came closest.
+    pub fit: Fit,
+    /// Other confirmed settings that cannot be told from these.
+    pub ties: Vec<Vec<String>>,
+    /// What this `acks` can lose on the topic that was measured.
+    pub can_lose: String,
+    /// The text of a `producer.properties`.
+    pub properties: String,
+}

@@ -1,0 +1,67 @@
+//! What was observed beside the latencies: stored batches, the host, partitions and limits.
+
+use serde::{Deserialize, Serialize};
+
+/// Batches that were read back from the broker, from the middle of the load.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StoredBatches {
+    /// How many were read.
+    pub count: u64,
+    /// Their mean number of records.
+    pub records: f64,
+    /// Their mean size in bytes, as stored.
+    pub bytes: f64,
+    /// Their stored bytes divided by the bytes of their keys and values.
+    pub stored_ratio: f64,
+    /// Their compression codec.
+    pub codec: String,
+}
+
+/// What a timer thread saw of the host after the warm-up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HostFigures {
+    /// How often the timer fired over 1 ms late, not counting its wait for a CPU.
+    pub stalls: u64,
+    /// The total length of these stalls, in microseconds.
+    pub stalled_us: f64,
+    /// The longest of them.
+    pub longest_stall_us: f64,
+    /// The p99 that the stalls alone would give to records at a constant rate.
+    pub stall_p99_us: f64,
+    /// The same for p99.9.
+    pub stall_p99_9_us: f64,
+    /// The p99 that the timer's waits for a busy CPU alone would give to such records.
+    pub cpu_wait_p99_us: f64,
+    /// CPU time of all processes and kernel threads, for each acknowledged record.
+    pub cpu_us_per_record: Option<f64>,
+}
+
+/// What one partition delivered to all subscriptions after the warm-up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PartitionFigures {
+    /// The number of the partition.
+    pub partition: i32,
+    /// Delivered records.
+    pub records: u64,
+    /// Their mean end-to-end latency, in microseconds.
+    pub mean_us: f64,
+    /// The longest.
+    pub max_us: f64,
+}
+
+/// A limit of the scenario, and whether a target kept it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LimitCheck {
+    /// The limit as it was given.
+    pub limit: String,
+    /// The figure in microseconds, records per second or records; `None` if it was not measured.
+    pub measured: Option<f64>,
+    /// Whether the figure kept the limit.
+    pub holds: bool,
+    /// The figure in words.
+    pub outcome: String,
+}

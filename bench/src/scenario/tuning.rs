@@ -1,0 +1,119 @@
+//! The settings and the values that `millrace bench tune` explores.
+
+use millrace_net::client::error::{ClientError, Result};
+
+use super::{Content, Design, Mode, Workload, conflicts::PRODUCER_FIELDS, setting_name};
+use crate::settings::setting;
+
+/// The values of `linger.ms` from which those are chosen that fit a latency limit.
+const LINGERS_MS: [u32; 9] = [1, 2, 10, 20, 50, 100, 200, 500, 1_000];
+
+/// How much is measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Effort {
+    /// About five minutes for each target.
+    Full,
+    /// About a minute, with fewer values and repetitions, and no warm-up.
+    Quick,
+}
+
+/// A setting under Kafka's name, with its values.
+pub(crate) type Axis = (String, Vec<String>);
+
+/// 0, Kafka's default of 5, and two more values. These are the largest below the limit, or else the
+/// smallest.
+fn lingers(max_latency_ms: f64) -> String {
+    let below =
+        LINGERS_MS.iter().filter(|ms| f64::from(**ms) <= max_latency_ms * 0.6).count().max(2);
+    let mut values = [0, 5, LINGERS_MS[below - 2], LINGERS_MS[below - 1]];
+    values.sort_unstable();
+    values.map(|ms| ms.to_string()).join(",")
+}
+
+impl Workload {
+    /// Replaces the lengths and the sweep of a scenario with those of an exploration.
+    pub(super) fn prepare_tuning(&mut self, max_latency_ms: f64, effort: Effort) {
+        if self.name == Self::default().name {
+            "producer-settings".clone_into(&mut self.name);
+            if self.random_bytes_ratio == 1.0 && self.payload == Content::Random {
+                self.payload = Content::Json;
+            }
+        }
+        let (batches, lingers, codecs, warmup_s, repetitions) = match effort {
+            Effort::Full => {
+                ("16384,65536,262144", lingers(max_latency_ms), "none,lz4,snappy,zstd,gzip", 1, 3)
+            }
+            Effort::Quick => ("16384,131072", "0,5".to_owned(), "none,lz4", 0, 2),
+        };
+        self.vary = vec![
+            "acks=all,1,0".to_owned(),
+            format!("batch.size={batches}"),
+            format!("linger.ms={lingers}"),
+            format!("compression.type={codecs}"),
+        ];
+        (self.mode, self.design) = (Mode::Paced, Design::Grid);
+        (self.warmup_s, self.duration_s, self.repetitions) = (warmup_s, 1, repetitions);
+        self.limit.clear();
+    }
+
+    /// The load at these `settings` in place of its sweep.
+    pub(crate) fn at(&self, settings: &[String]) -> Result<Self> {
+        let mut points = Self { vary: settings.to_vec(), ..self.clone() }.points()?;
+        Ok(points.swap_remove(0).1)
+    }
+
+    /// What is explored: `acks`, `batch.size`, `linger.ms` and `compression.type`, each with at
+    /// least one value, and then any other producer setting that varies.
+    pub(crate) fn axes(&self) -> Result<Vec<Axis>> {
+        let fixed = |name: &str| (name.to_owned(), vec![self.producer_value(name)]);
+        let mut axes =
+            Vec::from(["acks", "batch.size", "linger.ms", "compression.type"].map(fixed));
+        for text in &self.vary {
+            let (typed, values) = setting("--vary", text)?;
+            if !Self::is_producer_setting(typed) {
+                return Err(ClientError::invalid(format!(
+                    "--vary {typed}: only producer settings are explored; use `millrace bench sweep`"
+                )));
+            }
+            let (name, mut distinct) = (setting_name(typed), Vec::new());
+            for value in values.split(',').map(str::trim) {
+                let value = if PRODUCER_FIELDS.iter().any(|it| it.0 == name) {
+                    self.at(&[format!("{typed}={value}")])?.producer_value(&name)
+                } else {
+                    value.to_owned()
+                };
+                if !distinct.contains(&value) {
+                    distinct.push(value);
+                }
+            }
+            match axes.iter_mut().find(|it| it.0 == name) {
+                Some(axis) => axis.1 = distinct,
+                None => axes.push((name, distinct)),
+            }
+        }
+        axes[0].1.sort_by(|one, other| other.cmp(one));
+        Ok(axes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lingers_fit_the_limit_and_include_the_default() {
+        assert_eq!([1.0, 20.0, 100.0].map(lingers), ["0,1,2,5", "0,2,5,10", "0,5,20,50"]);
+    }
+
+    #[test]
+    fn a_later_vary_replaces_an_axis_and_the_safest_acks_comes_first() {
+        let mut load = Workload::default();
+        load.prepare_tuning(20.0, Effort::Quick);
+        load.vary.extend(["batch-size=1k,1024,2k".to_owned(), "acks=0,-1".to_owned()]);
+        let axes = load.axes().expect("producer settings");
+        assert_eq!([&axes[0].1, &axes[1].1], [&["all", "0"], &["1024", "2048"]]);
+        load.vary.push("rate=1,2".to_owned());
+        assert!(load.axes().is_err());
+    }
+}
