@@ -127,8 +127,8 @@ pub struct Received {
 }
 
 impl Received {
-    /// Notes a record of `partition` that the subscription's ledger has taken, and returns `is_new`.
-    /// A record that does not count, as in the warm-up, is only remembered.
+    /// Notes a record of `partition` that the subscription's ledger has taken, and returns
+    /// `is_new`. A record that does not count, as in the warm-up, is only remembered.
     pub fn note(&mut self, partition: i32, stamp: Stamp, counts: bool, is_new: bool) -> bool {
         if !is_new {
             if counts {

@@ -54,7 +54,8 @@ pub struct RoundTrips {
 }
 
 impl RoundTrips {
-    /// Sends each record, waits until it has been read, and gives `print` the lines of Kafka's tool.
+    /// Sends each record, waits until it has been read, and gives `print` the lines of Kafka's
+    /// tool.
     ///
     /// # Errors
     /// If a record fails, comes back changed, or does not come back within a minute.
@@ -125,8 +126,8 @@ impl RoundTrips {
         )?;
         if topic.is_new {
             print(&format!(
-                "Topic \"{}\" does not exist. Will create topic with 1 partition(s) and replication \
-                 factor = 1",
+                "Topic \"{}\" does not exist. Will create topic with 1 partition(s) and \
+                 replication factor = 1",
                 self.topic
             ));
         }

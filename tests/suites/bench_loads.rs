@@ -36,7 +36,8 @@ fn an_openmessaging_workload_compresses_as_its_ratio_says() {
     let bench = Bench::start();
     for (ratio, range) in [(0.5, 0.49..0.54), (0.2, 0.19..0.24)] {
         let text = format!(
-            "messageSize: 1024\nproducerRate: 1000\nuseRandomizedPayloads: true\nrandomBytesRatio: {ratio}\n"
+            "messageSize: 1024\nproducerRate: 1000\n\
+             useRandomizedPayloads: true\nrandomBytesRatio: {ratio}\n"
         );
         let target = load(&bench, &format!("{} {FULL_BATCHES}", bench.save("w.yaml", &text)));
         let batches = target.stored_batches.expect("they were read back");
@@ -47,8 +48,8 @@ fn an_openmessaging_workload_compresses_as_its_ratio_says() {
 #[test]
 fn json_values_stay_whole_and_have_their_sizes_headers_and_skewed_keys() {
     let bench = Bench::start();
-    let flags = "--topic=t --rate=500 --payload=json --record-sizes=100:3,900:1 --header=source=shop \
-                 --keys=50 --key-skew=3 --partitions=4";
+    let flags = "--topic=t --rate=500 --payload=json --record-sizes=100:3,900:1 \
+                 --header=source=shop --keys=50 --key-skew=3 --partitions=4";
     let target = load(&bench, flags);
     let read = consumed(&bench, "t", &[]);
     assert!(read.lines().all(|it| it.starts_with("{\"id\":") && it.ends_with("\"}")), "{read}");
@@ -111,8 +112,8 @@ fn a_bad_source_of_values_is_refused_with_its_cause() {
     assert_eq!(done(&bench.broker, &["topics", "list"], ""), "", "sampling creates no topic");
 }
 
-const GROUPS: &str = "--assignment=group --subscriptions=2 --consumers=2 --partitions=4 --rate=200 --keys=9 \
-                      --consumer-property=heartbeat.interval.ms=100";
+const GROUPS: &str = "--assignment=group --subscriptions=2 --consumers=2 --partitions=4 --rate=200 \
+                      --keys=9 --consumer-property=heartbeat.interval.ms=100";
 
 #[test]
 fn consumers_join_groups_and_commit_everything_and_the_groups_are_deleted() {

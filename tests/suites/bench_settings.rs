@@ -101,8 +101,8 @@ fn tune_confirms_and_prints_settings_for_each_acks() {
 fn a_missed_limit_has_its_own_exit_code_and_a_failed_test_case() {
     let bench = Bench::start();
     // Late records do not make a load at maximum throughput invalid, so the code is certain.
-    let load = "run --mode=saturate --duration=1 --warmup=0 --consumers=0 --limit=lost=0 --max-in-flight=1 \
-                --producer-property=buffer.memory=20000";
+    let load = "run --mode=saturate --duration=1 --warmup=0 --consumers=0 --limit=lost=0 \
+                --max-in-flight=1 --producer-property=buffer.memory=20000";
     let (_, kept) = bench_on(&bench, &format!("{load} --limit=max<600s"));
     assert!(
         kept.status.success() && bench.text("out/junit.xml").contains("failures=\"0\""),
@@ -154,5 +154,5 @@ fn a_log_gets_progress_lines_and_a_signal_leaves_the_measured_part() {
 #[test]
 #[ignore = "long: builds librdkafka once more, and needs Java and Maven"]
 fn the_other_drivers_stop_at_a_signal_too() {
-    ["--driver=java", "--driver=librdkafka"].map(assert_partial_result);
+    ["--driver=java", "--driver=librdkafka"].into_iter().for_each(assert_partial_result);
 }

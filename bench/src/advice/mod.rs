@@ -1,8 +1,9 @@
 //! Which producer settings to use: what to measure next, and which settings win.
 //!
-//! Knows only figures, and gets its loads from a callback. It screens all combinations once, changes
-//! one setting of the best at a time, and then measures the finalists again. A recommendation rests
-//! only on these last loads, because the best of many single loads is partly the luckiest.
+//! Knows only figures, and gets its loads from a callback. It screens all combinations once,
+//! changes one setting of the best at a time, and then measures the finalists again. A
+//! recommendation rests only on these last loads, because the best of many single loads is partly
+//! the luckiest.
 
 pub mod judge;
 mod properties;

@@ -48,7 +48,8 @@ pub(super) fn can_lose(acks: &str, facts: &BTreeMap<String, String>) -> String {
                 .to_owned()
         }
         Some(least) => format!(
-            "A record is on at least {least} of {replicas} replicas, and is lost only if all of those are."
+            "A record is on at least {least} of {replicas} replicas, and is lost only if all of \
+             those are."
         ),
         None => {
             "A record is on every in-sync replica, and is lost only if all of those are.".to_owned()
@@ -92,7 +93,8 @@ fn properties(
         Fit::Misses => "but the rate was not sustained, which MISSES",
     };
     let mut text = comment(&format!(
-        "{}, acks={}: p{} of the {} latency was {} to {} at {} records/s, {verdict} the limit of {}.",
+        "{}, acks={}: p{} of the {} latency was {} to {} at {} records/s, {verdict} the limit of \
+         {}.",
         best.target,
         best.acks,
         question.percentile,

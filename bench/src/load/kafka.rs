@@ -80,8 +80,8 @@ impl Report {
     fn produced(kind: &str, Sent { bytes, elapsed, latency }: &Sent) -> String {
         let ms = |latency: Duration| latency.as_secs_f64() * 1e3;
         format!(
-            "{}{kind} records sent, {:.6} records/sec ({:.2} MB/sec), {:.2} ms avg latency, {:.2} ms \
-             max latency, {} ms 50th, {} ms 95th, {} ms 99th, {} ms 99.9th.\n",
+            "{}{kind} records sent, {:.6} records/sec ({:.2} MB/sec), {:.2} ms avg latency, {:.2} \
+             ms max latency, {} ms 50th, {} ms 95th, {} ms 99th, {} ms 99.9th.\n",
             latency.count,
             per_second(latency.count, *elapsed),
             per_second(*bytes, *elapsed) / MIB,

@@ -174,10 +174,9 @@ fn send_all(
             Box::new(move |result| {
                 if is_measured {
                     let steady = told.steady.as_deref().filter(|_| is_steady);
-                    steady
-                        .into_iter()
-                        .chain([&*told])
-                        .for_each(|it| it.take(start, due, bytes, result.as_ref().err()));
+                    for tally in steady.into_iter().chain([&*told]) {
+                        tally.take(start, due, bytes, result.as_ref().err());
+                    }
                 }
             }),
             is_measured,

@@ -68,7 +68,8 @@ fn order(length: usize, random: &mut Random) -> String {
             (random.below(100_000), 1 + random.below(5), random.below(20_000));
         let name = [pick(&WORDS, random), pick(&WORDS, random)].join(" ");
         let item = format!(
-            "{before}{{\"sku\":\"P-{sku}\",\"name\":\"{name}\",\"count\":{quantity},\"cents\":{cents}}}"
+            "{before}{{\"sku\":\"P-{sku}\",\"name\":\"{name}\",\
+             \"count\":{quantity},\"cents\":{cents}}}"
         );
         if text.len() + item.len() >= room {
             break;

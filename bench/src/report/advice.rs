@@ -109,7 +109,8 @@ impl<'r> Winner<'_, 'r> {
             ],
             Fit::Misses => [
                 format!(
-                    "On {name} with acks={acks}, no settings kept the limit at this rate. The closest are "
+                    "On {name} with acks={acks}, no settings kept the limit at this rate. The \
+                     closest are "
                 ),
                 self.choices(),
                 result + ".",
@@ -117,24 +118,32 @@ impl<'r> Winner<'_, 'r> {
         }
     }
 
-    /// Sentences on what `acks`, `linger.ms` and compression do on its target, each with its subject.
+    /// Sentences on what `acks`, `linger.ms` and compression do on its target, each with its
+    /// subject.
     pub fn findings(&self) -> Vec<(&'static str, String)> {
         let all = [
-            ("The price of acks=all", self.price()),
-            ("The effect of linger.ms", self.lingering()),
-            ("Compression", self.compression()),
+            ("The price of acks=all", ACKS, self.price()),
+            ("The effect of linger.ms", LINGER, self.lingering()),
+            ("Compression", CODEC, self.compression()),
         ];
-        all.into_iter().filter_map(|(title, text)| Some((title, text?))).collect()
+        let finding = |(title, name, text): (&'static str, &str, Option<String>)| {
+            let is_valid = self.along(name).iter().all(|it| it.1.valid);
+            Some((
+                title,
+                text? + if is_valid { "" } else { " Some of these runs fell behind the rate." },
+            ))
+        };
+        all.into_iter().filter_map(finding).collect()
     }
 
-    /// The valid points that differ from the base only in the setting `name`, with its values.
+    /// The points that differ from the base only in the setting `name`, with its values.
     fn along(&self, name: &str) -> Vec<(String, &'r TargetFigures)> {
         let (base, axes) =
             (sweep::parsed(&self.advice.base), sweep::axes(self.series.points.iter().copied()));
         let values = axes.into_iter().filter(|it| it.0 == name).flat_map(|it| it.1);
         let point = |value: String| {
             let point = self.series.find(Some(Phase::Effect), &changed(&base, name, &value))?;
-            point.valid.then_some((value, point))
+            Some((value, point))
         };
         values.filter_map(point).collect()
     }
@@ -165,7 +174,8 @@ impl<'r> Winner<'_, 'r> {
             format!("from {} to {}", format(of(first)), format(of(last)))
         };
         Some(format!(
-            "From {from} to {to}\u{a0}ms, p{} goes {}, CPU per record {}, and records per batch {}.",
+            "From {from} to {to}\u{a0}ms, p{} goes {}, CPU per record {}, and records per batch \
+             {}.",
             self.advice.question.percentile,
             change(|it| latency_us(it).median, units::duration),
             change(|it| cpu_us(it).median, units::duration),
@@ -190,7 +200,8 @@ impl<'r> Winner<'_, 'r> {
         let (ratio, (codec, point)) = others.min_by(|one, other| one.0.total_cmp(&other.0))?;
         let [with, without] = [*point, plain].map(|it| units::duration(cpu_us(it).median));
         Some(format!(
-            "{codec} stores the least, {:.0}\u{a0}% of the bytes, for {with} of CPU per record in place of {without}.",
+            "{codec} stores the least, {:.0}\u{a0}% of the bytes, for {with} of CPU per record in \
+             place of {without}.",
             ratio * 100.0
         ))
     }
@@ -216,7 +227,7 @@ impl<'r> Winner<'_, 'r> {
         let [low, high] = [latency.lowest, latency.highest].map(units::duration);
         let (percentile, runs) = (self.advice.question.percentile, point.repetitions.len());
         let meaning =
-            format!("p{percentile} {}; {low} to {high} in {runs} runs", sweep::latency_name(point));
+            format!("p{percentile} {}\n{low} to {high} in {runs} runs", sweep::latency_name(point));
         let aside = |title: &str, text: String| {
             element("p").with("class", "aside").child(element("b").text(title)).text(text)
         };
@@ -224,7 +235,7 @@ impl<'r> Winner<'_, 'r> {
         let tie = |settings: &Vec<String>| {
             let differing: Settings =
                 sweep::parsed(settings).into_iter().filter(|it| !own.contains(it)).collect();
-            aside("A tie: ", sweep::text(&differing))
+            aside("Ties with: ", sweep::text(&differing))
         };
         let badge = element("span")
             .with("class", if self.best.fit == Fit::Meets { "fit" } else { "fit bad" });
@@ -236,7 +247,7 @@ impl<'r> Winner<'_, 'r> {
                     .child(badge.text(self.fit())),
             )
             .child(element("p").with("class", "large").text(self.latency()))
-            .child(element("p").with("class", "soft").text(meaning))
+            .child(element("p").with("class", "soft lines").text(meaning))
             .child(element("pre").child(element("code").text(lines.join("\n"))))
             .child(element("dl").children(facts.map(fact)))
             .children(self.best.ties.iter().map(tie))
@@ -262,8 +273,10 @@ pub fn answers(winners: &[Winner<'_, '_>]) -> Vec<Element> {
         } else {
             "the clients only"
         };
+        let base = sweep::text(&sweep::parsed(&safest.advice.base));
         let about = format!(
-            "{}; {}. CPU time is that of {seen}.",
+            "{}; {}. CPU time is that of {seen}. Each finding below changes one setting of \
+             {base}.",
             view.product().unwrap_or(&view.name),
             replication(safest.point)
         );

@@ -195,7 +195,8 @@ pub fn section(title: &str, note: &str) -> Element {
     if note.is_empty() { section } else { section.child(element("p").text(note)) }
 }
 
-/// A table that scrolls on a phone. The first row has the titles, and each row starts with its name.
+/// A table that scrolls on a phone. The first row has the titles, and each row starts with its
+/// name.
 pub fn table(rows: &[Vec<String>]) -> Element {
     let Some((titles, rows)) = rows.split_first() else { return element("div") };
     let head =

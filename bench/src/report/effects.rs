@@ -76,19 +76,8 @@ fn chart(
     measure: &Measure,
     width: f64,
 ) -> Element {
-    // A pairwise sweep lacks most neighbours of the base, so it uses the most similar point.
     let nearest = |series: &Series<'_>, value: &String| {
-        let wanted = changed(base, name, value);
-        let own = series
-            .points
-            .iter()
-            .filter(|it| it.phase == measure.phase)
-            .map(|it| (sweep::settings(it), it));
-        let own = own.filter(|it| sweep::value(&it.0, name) == Some(value));
-        let (found, point) =
-            own.max_by_key(|it| it.0.iter().filter(|it| wanted.contains(it)).count())?;
-        Some(((measure.of)(point), point.valid && found == wanted))
-            .filter(|it| it.0.median.is_finite())
+        nearest(series, &changed(base, name, value), name, measure)
     };
     let lines: Vec<Vec<_>> =
         all.iter().map(|series| values.iter().map(|it| nearest(series, it)).collect()).collect();
@@ -121,9 +110,7 @@ fn chart(
         measure.limit.filter(|it| *it > least && up.ticks.last().is_some_and(|top| it <= top))
     {
         let y = up.place(limit);
-        drawing = drawing
-            .child(line("bound", (left, y), (right, y)))
-            .child(label(left + 2.0, y - 4.0, "start", "limit").with("class", "small"));
+        drawing = drawing.child(line("bound", (left, y), (right, y)));
     }
     let is_ordered = values.iter().all(|it| it.starts_with(|letter: char| letter.is_ascii_digit()));
     for (number, (series, marks)) in all.iter().zip(&lines).enumerate() {
@@ -139,8 +126,24 @@ fn chart(
     half(&title, "", legend(key), drawing)
 }
 
+/// A pairwise sweep lacks most neighbours of the base, so it uses the most similar point.
+fn nearest(
+    series: &Series<'_>,
+    wanted: &Settings,
+    name: &str,
+    measure: &Measure,
+) -> Option<(Spread, bool)> {
+    let own = series.points.iter().filter(|it| it.phase == measure.phase);
+    let own = own.map(|it| (sweep::settings(it), it));
+    let own = own.filter(|it| sweep::value(&it.0, name) == sweep::value(wanted, name));
+    let (found, point) =
+        own.max_by_key(|it| it.0.iter().filter(|it| wanted.contains(it)).count())?;
+    Some(((measure.of)(point), point.valid && found == *wanted))
+        .filter(|it| it.0.median.is_finite())
+}
+
 fn axis_title(name: &str, measure: &Measure) -> String {
-    let aside = if name == ACKS && measure.is_latency { " (0: end-to-end, if read)" } else { "" };
+    let aside = if name == ACKS && measure.is_latency { " (0 is end to end)" } else { "" };
     format!("{name}{aside}")
 }
 

@@ -1,4 +1,5 @@
-//! The host's share of a result: whether its stalls explain the tail, and the load of each partition.
+//! The host's share of a result: whether its stalls explain the tail, and the load of each
+//! partition.
 
 use super::{
     axis::Axis,
@@ -7,7 +8,10 @@ use super::{
     target_view::TargetView,
     units,
 };
-use crate::result::{PartitionFigures, TargetFigures};
+use crate::{
+    advice::judge::is_end_to_end,
+    result::{PartitionFigures, TargetFigures},
+};
 
 /// From this share of the distance between the median and a percentile, a delay explains it.
 const MOST: f64 = 0.5;
@@ -17,7 +21,8 @@ const BARS: usize = 100;
 
 /// A sentence if the host, and not the broker, explains the tail of `target`.
 pub fn blame(target: &TargetFigures) -> Option<String> {
-    let (host, latency) = (target.host?, &target.ack_latency_us);
+    let end_to_end = target.end_to_end_latency_us.as_ref().filter(|_| is_end_to_end(target));
+    let (host, latency) = (target.host?, end_to_end.unwrap_or(&target.ack_latency_us));
     let causes = [
         ("stalls of the host", host.stall_p99_us, "p99", latency.p99),
         ("waits for a busy CPU", host.cpu_wait_p99_us, "p99", latency.p99),

@@ -1,4 +1,5 @@
-//! A result as JUnit XML, which CI systems show as tests: the validity of each target, and each limit.
+//! A result as JUnit XML, which CI systems show as tests: the validity of each target, and each
+//! limit.
 
 use super::markup::{Element, element};
 use crate::result::RunFigures;

@@ -69,8 +69,8 @@ fn exploration(main: Element, all: &[Series<'_>], advice: &Advice) -> Element {
         chosen: winners.iter().map(cell).collect(),
     };
     let note = format!(
-        "One short run for each cell, with compression.type={codec}. {MAP_NOTE} Orange misses the limit \
-         or the rate. The cards have the longer, repeated runs."
+        "One short run for each cell, with compression.type={codec}. {MAP_NOTE} Orange misses the \
+         limit or the rate. The cards have the longer, repeated runs."
     );
     let title = format!("p{} latency by batch.size and linger.ms", question.percentile);
     let measures = [
@@ -79,7 +79,8 @@ fn exploration(main: Element, all: &[Series<'_>], advice: &Advice) -> Element {
         Measure::throughput(Some(Phase::Maximum)),
     ];
     let views: Vec<_> = winners.iter().map(Winner::view).collect();
-    main.children(advice::answers(&winners))
+    main.children((all.len() > 1).then(|| table(&advice::rows(&winners))))
+        .children(advice::answers(&winners))
         .child(element("p").with("class", "soft method").text(advice::rule(advice)))
         .children(
             maps(Figure::Latency(limit))
@@ -97,18 +98,6 @@ fn swept(main: Element, all: &[Series<'_>]) -> Element {
     let Some(first) = bests.first() else { return main };
     let (base, has_choices) = (sweep::settings(first.view.target), !first.choices.is_empty());
     let safest = bests.iter().filter(|it| acks_of(it.view.target) == acks_of(first.view.target));
-    let claim = |best: &sweep::Best<'_>| {
-        let ties = if best.ties.is_empty() {
-            String::new()
-        } else {
-            format!(", in a tie with {} more", best.ties.len())
-        };
-        let choices = element("b").with("class", best.view.tint).text(sweep::text(&best.choices));
-        let claim = element("p")
-            .with("class", "claim")
-            .text(format!("For {}, the best settings are ", best.view.name));
-        claim.child(choices).text(format!(": {}{ties}.", best.figure()))
-    };
     let chosen = |it: &sweep::Best<'_>| {
         let series = all.iter().find(|series| {
             series.points.iter().any(|point| std::ptr::eq(*point, it.view.target))
@@ -148,7 +137,7 @@ fn swept(main: Element, all: &[Series<'_>]) -> Element {
             "The best points by percentile",
         );
     }
-    main.children(safest.filter(|_| has_choices).take(3).map(claim))
+    main.children(safest.filter(|_| has_choices).take(3).map(best_claim))
         .child(table(&sweep::best_rows(&bests)))
         .child(element("p").with("class", "soft method").text(TIE_NOTE))
         .children(
@@ -162,6 +151,19 @@ fn swept(main: Element, all: &[Series<'_>]) -> Element {
         .children(where_it_went(&views))
 }
 
+fn best_claim(best: &sweep::Best<'_>) -> Element {
+    let ties = if best.ties.is_empty() {
+        String::new()
+    } else {
+        format!(", in a tie with {} more", best.ties.len())
+    };
+    let choices = element("b").with("class", best.view.tint).text(sweep::text(&best.choices));
+    let claim = element("p")
+        .with("class", "claim")
+        .text(format!("For {}, the best settings are ", best.view.name));
+    claim.child(choices).text(format!(": {}{ties}.", best.figure()))
+}
+
 const TIE_NOTE: &str = "Points tie if their repetitions overlap or their medians are within 5 %. \
     With fewer than three repetitions, a larger difference may still be noise. With acks=0 a point \
     is judged end to end, because nothing is acknowledged.";
@@ -169,9 +171,9 @@ const TIE_NOTE: &str = "Points tie if their repetitions overlap or their medians
 fn each_setting(all: &[Series<'_>], base: &Settings, measures: &[Measure]) -> Option<Element> {
     let rows = effects::rows(all, base, measures);
     let note = format!(
-        "One setting changes, and the others stay at {}. A dot is the median, and its bar spans the \
-         repetitions, or the seconds of a single run at maximum throughput. A hollow dot is invalid \
-         or has other settings.",
+        "One setting changes, and the others stay at {}. A dot is the median, and its bar spans \
+         the repetitions, or the seconds of a single run at maximum throughput. A hollow dot is \
+         invalid or has other settings. A dashed line is a limit.",
         sweep::text(base)
     );
     (!rows.is_empty() && !base.is_empty())

@@ -1,4 +1,4 @@
-//! SecondFigures by second: what came through, and what it cost the host. Small drawings of one size, so
+//! Second by second: what came through, and what it cost the host. Small drawings of one size, so
 //! that the same moment stands in the same place in all of them.
 
 use std::collections::BTreeSet;

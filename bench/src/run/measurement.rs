@@ -93,7 +93,8 @@ pub struct Measurement {
     pub arrivals: Option<Timetable>,
     /// When a signal stopped the producers, if one did.
     pub cut_at: Option<Duration>,
-    /// Whether a signal ended the read of the records, so that unread ones are not known to be lost.
+    /// Whether a signal ended the read of the records, so that unread ones are not known to be
+    /// lost.
     pub is_unchecked: bool,
     /// The host's own stalls.
     pub stalls: Stalls,
@@ -407,7 +408,8 @@ fn await_readers(
     client_sets.iter_mut().try_for_each(|client_set| client_set.read())?;
 
     let limit = DELIVERY_TIMEOUT + Duration::from_micros(job.scenario.consumer_work_us) * 2;
-    let (mut last, mut since, mut deadline) = (0, Instant::now(), None);
+    let (began, before) = (Instant::now(), status(client_sets)?.delivered);
+    let (mut last, mut since, mut deadline) = (0, began, None);
     while since.elapsed() < limit {
         let Status { acknowledged, delivered, is_reading, .. } = status(client_sets)?;
         if delivered >= acknowledged * job.subscriptions() as u64 || !is_reading {
@@ -416,7 +418,9 @@ fn await_readers(
         if delivered > last {
             (last, since) = (delivered, Instant::now());
         }
-        if !told(job.scenario.end(), 0)
+        // The progress shows the rate of the read, once the consumers have had a second.
+        let rate = delivered.saturating_sub(before).checked_div(began.elapsed().as_secs());
+        if rate.is_some_and(|rate| !told(job.scenario.end(), rate))
             && Instant::now() >= *deadline.get_or_insert_with(|| Instant::now() + DRAIN_LIMIT)
         {
             seen.is_unchecked = true;

@@ -156,8 +156,8 @@ impl<'r> Runner<'r> {
         })
     }
 
-    /// Makes `floor` take a turn in each repetition of [`Runner::execute`]. Its sink is on loopback,
-    /// so workers on other hosts cannot take part.
+    /// Makes `floor` take a turn in each repetition of [`Runner::execute`]. Its sink is on
+    /// loopback, so workers on other hosts cannot take part.
     #[must_use]
     pub fn with_fsync_floor(self, floor: Option<FloorWriter>) -> Self {
         Self { floor, ..self }

@@ -134,7 +134,13 @@ impl Runner<'_> {
         }
         advice::write_properties(&mut advice, &points, scenario);
         (found.result.targets, found.result.advice) = (points, Some(advice));
-        Ok(self.end(found, scenario))
+        let mut found = self.end(found, scenario);
+        // The lengths differ from phase to phase, and the report shows the values.
+        let lengths =
+            format!(" for {} s after {} s of warm-up", scenario.duration_s, scenario.warmup_s);
+        let load = &mut found.result.manifest.load;
+        *load = load.split("; varying").next().unwrap_or_default().replace(&lengths, "");
+        Ok(found)
     }
 
     /// Adds a point for each trial. Each repetition measures all trials, in alternating directions,
@@ -194,6 +200,15 @@ fn judged(
         let latency = end_to_end.as_ref().unwrap_or(&load.acks.times.ack);
         let us = microseconds(latency.at(question.percentile / 100.0));
         repetition.judged_latency_us = (latency.count() > 0).then_some(us);
+        // A late send is part of the latency, so it does not count a second time.
+        if us <= question.max_latency_ms * 1e3
+            && verdict::broken(load, &verdict::fate(load)).is_none()
+        {
+            repetition.valid = Some(true);
+        }
+    }
+    if point.repetitions.iter().all(|it| it.valid == Some(true)) {
+        (point.valid, point.invalid_reason) = (true, None);
     }
     point
 }

@@ -41,6 +41,14 @@ pub fn fate(load: &Measurement) -> DeliveryCheck {
 
 /// Why the figures of a load do not count, or `None` when they do.
 pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Workload) -> Option<String> {
+    // The schedule of a backlog only fixes its size.
+    let has_schedule = scenario.mode == Mode::Paced && !scenario.has_backlog();
+    let late = || has_schedule.then(|| behind_schedule(load, scenario)).flatten();
+    broken(load, fate).or_else(|| faults::overran(load, scenario)).or_else(late)
+}
+
+/// Why a load does not count, whether or not it kept its schedule.
+pub fn broken(load: &Measurement, fate: &DeliveryCheck) -> Option<String> {
     let (handed, acks) = (&load.handed, &load.acks);
     if load.faults.failure.is_some() {
         return load.faults.failure.clone();
@@ -66,13 +74,7 @@ pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Workload) ->
             "{count} acknowledged warm-up records never reached a consumer and count as lost"
         ));
     }
-    if fate.delivery.acknowledged == 0 {
-        return Some("no record was measured".to_owned());
-    }
-    // The schedule of a backlog only fixes its size.
-    let has_schedule = scenario.mode == Mode::Paced && !scenario.has_backlog();
-    let late = || has_schedule.then(|| behind_schedule(load, scenario)).flatten();
-    faults::overran(load, scenario).or_else(late)
+    (fate.delivery.acknowledged == 0).then(|| "no record was measured".to_owned())
 }
 
 /// Why the schedule was not held, or `None` when it was.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use clap::ValueEnum;
 
-use super::{Content, Mode, Pattern, Workload, conflicts::PRODUCER_FIELDS};
+use super::{Content, Mode, Pattern, Workload, conflicts::PRODUCER_FIELDS, setting_name};
 
 impl fmt::Display for Workload {
     /// What is put on a broker, in one line for people.
@@ -53,7 +53,12 @@ impl fmt::Display for Workload {
             write!(out, "; {}", faults.join(", "))?;
         }
         if !self.vary.is_empty() {
-            write!(out, "; varying {}", self.vary.join(" and "))?;
+            let name = |text: &str| setting_name(text.split('=').next().unwrap_or_default());
+            let is_last =
+                |at: &usize| self.vary[at + 1..].iter().all(|it| name(it) != name(&self.vary[*at]));
+            let varied: Vec<&str> =
+                (0..self.vary.len()).filter(is_last).map(|at| &*self.vary[at]).collect();
+            write!(out, "; varying {}", varied.join(" and "))?;
         }
         Ok(())
     }

@@ -73,7 +73,8 @@ impl Workload {
             let (typed, values) = setting("--vary", text)?;
             if !Self::is_producer_setting(typed) {
                 return Err(ClientError::invalid(format!(
-                    "--vary {typed}: only producer settings are explored; use `millrace bench sweep`"
+                    "--vary {typed}: only producer settings are explored; use `millrace bench \
+                     sweep`"
                 )));
             }
             let (name, mut distinct) = (setting_name(typed), Vec::new());

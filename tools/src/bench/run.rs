@@ -155,8 +155,8 @@ fn after_help() -> String {
     let lines: String = known.map(|it| format!("  {:18}{}\n", it.name, it.description)).collect();
     format!(
         "Scenarios:\n{lines}\nExit code 3 means that the run is invalid: the requested rate \
-        was not sustained, a record was lost, or a fault failed. Exit code 4 means that a valid run \
-         missed a limit."
+        was not sustained, a record was lost, or a fault failed. Exit code 4 means that a valid \
+         run missed a limit."
     )
 }
 
@@ -262,7 +262,6 @@ impl Replay {
         }
         let applied = self.setup.overrides.apply_to(&mut scenario);
         let notices = applied.map_err(|error| Failure::line(error.to_string()))?;
-        self.check_samples(&scenario)?;
         if (is_secured || scenario.is_secured()) && !(security.is_secured() && names_a_target) {
             return Err(Failure::line(
                 "a replay with TLS or SASL takes no credentials and no address from the result; \
@@ -277,6 +276,7 @@ impl Replay {
                 escape_controls(&missing)
             );
         }
+        self.check_samples(&scenario)?;
         let purpose = advice.map(|it| Purpose::Explore(it.question)).or(goal.map(Purpose::Search));
         self.setup.measure(&scenario, purpose.unwrap_or(Purpose::Measure), notices)
     }
