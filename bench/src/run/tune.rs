@@ -159,7 +159,7 @@ impl Runner<'_> {
         let mut loads: Vec<Vec<Measurement>> = trials.iter().map(|_| Vec::new()).collect();
         for repetition in 1..=repetitions {
             for step in 0..trials.len() {
-                let at = if (repetitions - repetition) % 2 == 0 {
+                let at = if (repetitions - repetition).is_multiple_of(2) {
                     step
                 } else {
                     trials.len() - 1 - step
