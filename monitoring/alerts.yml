@@ -231,13 +231,22 @@ groups:
           description: "The disk fills until it is uploaded. Check the bucket, the upload rate limit and `millrace transactions list`. See Outages in docs/tiered-storage.md."
 
       - alert: MillraceTierFailing
-        expr: millrace_tier_failing_partitions > 0 or increase(millrace_tier_failures_total[5m]) > 5
+        expr: millrace_tier_failing_partitions > 0 or millrace_tier_backup_stalled > 0 or increase(millrace_tier_failures_total[5m]) > 5
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: "Requests of {{ $labels.instance }} to the bucket keep failing"
           description: "Uploads, deletions or reads of old records are held up. The log gives the reason, and `millrace tier check` tests the bucket."
+
+      - alert: MillraceTierLockedOut
+        expr: millrace_tier_locked_out > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} is locked out of its bucket"
+          description: "It uploads nothing, so its disks fill and it has no backup. `millrace cluster health` gives the reason. See Who owns a bucket in docs/tiered-storage.md."
 
       - alert: MillraceTierCorruptObjects
         expr: increase(millrace_tier_corrupt_objects_total[30m]) > 0

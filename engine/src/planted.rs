@@ -66,6 +66,14 @@ pub enum AnyBug {
     ElectWhenAllAreEmpty,
     /// Let a follower delete records that may have been committed (rule 5).
     TruncateWithoutProof,
+    /// Claim a manifest that is older than its objects or the local log (tier rule 7).
+    TrustOlderManifest,
+    /// Let a node that was started from a copy of a disk change the bucket (tier rule 8).
+    TrustCopiedDisk,
+    /// Let a single node serve an empty log before it has seen the manifest (tier rule 6).
+    ServeUncheckedLog,
+    /// Let a follower adopt a log start that the bucket has not reached (tier rule 4).
+    AdoptStartBeyondBucket,
     /// Acknowledge once the device has taken the write, before any flush.
     AcknowledgeAtWrite,
     /// Let a flush cover a write that was still in flight when it was submitted.

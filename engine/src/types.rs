@@ -14,6 +14,7 @@ use std::fmt;
 pub use self::mirror::{Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState};
 pub use self::set_aside::SetAsideUsage;
 pub(crate) use self::tier::{Tier, TierId, TierState};
+pub use self::tier::{TierProblem, TierStatus};
 
 /// Position of a record in a partition, from 0. `Offset(-1)` never occurs in a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

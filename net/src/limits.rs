@@ -503,3 +503,21 @@ pub(crate) const PRODUCER_IDS_RETRY: Duration = Duration::from_secs(1);
 
 /// Mirrored batches that a shard appends before other tasks run.
 pub(crate) const MIRROR_BATCHES_AT_A_TIME: usize = 128;
+
+/// The attempts at a write to the bucket that the store refuses as too frequent.
+pub(crate) const BUCKET_THROTTLED_ATTEMPTS: u32 = 8;
+
+/// The pause between them.
+pub(crate) const BUCKET_THROTTLED_PAUSE: Duration = Duration::from_secs(1);
+
+/// How often `millrace.tier.credentials.file` is read again.
+pub(crate) const BUCKET_KEYS_RELOAD: Duration = Duration::from_secs(1);
+
+/// How long one ListOffsets request waits for the bucket, for all its partitions together.
+pub(crate) const BUCKET_LIST_OFFSETS_WAIT: Duration = Duration::from_secs(10);
+
+/// How often a member's shards look whether they are to upload the rest before a shutdown.
+pub(crate) const BUCKET_STOP_POLL: Duration = Duration::from_millis(100);
+
+/// How long that can delay the handover of its partitions.
+pub(crate) const BUCKET_STOP_WAIT: Duration = Duration::from_secs(7);

@@ -104,7 +104,7 @@ enum Command {
     /// Copy topics from a running cluster with their offsets, and cut over to the copy
     #[command(subcommand)]
     Mirror(Box<mirror::Mirror>),
-    /// Test the store of tiered storage, verify its bucket, and restore a cluster from it
+    /// Test a store for tiered storage, verify or repair its bucket, and restore a cluster from it
     #[command(subcommand)]
     Tier(tier::Tier),
     /// Save the addresses and credentials of clusters, and choose the one that commands use

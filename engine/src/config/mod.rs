@@ -52,6 +52,7 @@ mod share;
 mod source;
 mod startup;
 mod tier;
+mod tier_request;
 mod topic;
 mod topic_table;
 mod transactions;
@@ -90,6 +91,7 @@ pub use share::{OffsetReset, ShareSettings};
 pub use source::{Flag, Origin, Sources};
 pub(crate) use tier::{Limits, TierSettings};
 pub use tier::{TIER_RESTORE, TierConfig, TierLocation};
+pub use tier_request::{TierAction, TierRequest};
 pub use topic::{
     CleanupPolicy, CompressionType, Overrides, TimestampType, TopicConfig, topic_definition,
 };

@@ -44,6 +44,20 @@ pub struct TierConfig {
     pub region: String,
     /// The access key's ID and its secret. `None` stands for the instance's role.
     pub keys: Option<(String, String)>,
+    /// `millrace.tier.session.token`, which belongs to `keys`.
+    pub session_token: Option<String>,
+    /// `millrace.tier.credentials.file`, which takes the place of `keys`.
+    pub credentials_file: Option<PathBuf>,
+    /// Whether `millrace.tier.region` is set, so that no variable replaces it.
+    pub has_region: bool,
+    /// `millrace.tier.addressing`: whether the host name has the bucket. `None` is `auto`.
+    pub is_virtual_hosted: Option<bool>,
+    /// `millrace.tier.encryption`, as the value of `x-amz-server-side-encryption`.
+    pub encryption: Option<String>,
+    /// `millrace.tier.encryption.kms.key.id`.
+    pub kms_key_id: Option<String>,
+    /// `millrace.tier.read.only`.
+    pub is_read_only: bool,
     /// `millrace.tier.ssl.truststore.location`.
     pub truststore: Option<String>,
     /// `millrace.tier.read.bytes`.
@@ -62,7 +76,8 @@ impl std::fmt::Debug for TierConfig {
 
 /// `None` if no bucket is set.
 pub(super) fn read(reader: &Reader<'_>) -> Result<Option<TierConfig>, ConfigError> {
-    let text = |name| reader.text(name).map(|it| it.trim().to_owned()).filter(|it| !it.is_empty());
+    let text =
+        |name: &str| reader.text(name).map(|it| it.trim().to_owned()).filter(|it| !it.is_empty());
     let Some(url) = text(URL) else { return Ok(None) };
     let refuse =
         |name: &str, why: &str| reader.placed(ConfigError::new(name, format!("{name} {why}")));
@@ -76,15 +91,20 @@ pub(super) fn read(reader: &Reader<'_>) -> Result<Option<TierConfig>, ConfigErro
     }
     let is_instance = text("millrace.tier.credentials").as_deref() == Some("instance");
     let keys = text("millrace.tier.access.key.id").zip(text("millrace.tier.secret.access.key"));
-    if keys.is_none() && !is_instance && matches!(location, TierLocation::S3 { .. }) {
+    let credentials_file = text("millrace.tier.credentials.file").map(PathBuf::from);
+    let has_keys = keys.is_some() || credentials_file.is_some();
+    if !has_keys && !is_instance && matches!(location, TierLocation::S3 { .. }) {
         let why = "needs millrace.tier.access.key.id and millrace.tier.secret.access.key, or \
-                   millrace.tier.credentials=instance";
+                   millrace.tier.credentials.file, or millrace.tier.credentials=instance";
         return Err(refuse(URL, why));
     }
     let is_plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic());
-    if keys.as_ref().is_some_and(|(id, _)| !is_plain(id)) {
-        return Err(refuse("millrace.tier.access.key.id", "must be ASCII without spaces"));
+    let plain = ["access.key.id", "session.token", "encryption.kms.key.id"];
+    let mut plain = plain.into_iter().map(|name| format!("millrace.tier.{name}"));
+    if let Some(name) = plain.find(|name| text(name).is_some_and(|it| !is_plain(&it))) {
+        return Err(refuse(&name, "must be ASCII without spaces"));
     }
+    let addressing = text("millrace.tier.addressing").filter(|it| it != "auto");
     let region = text("millrace.tier.region").filter(|it| is_name(it));
     Ok(Some(TierConfig {
         url,
@@ -92,6 +112,13 @@ pub(super) fn read(reader: &Reader<'_>) -> Result<Option<TierConfig>, ConfigErro
         endpoint,
         region: region.ok_or_else(|| refuse("millrace.tier.region", "is not a region's name"))?,
         keys: keys.filter(|_| !is_instance),
+        session_token: text("millrace.tier.session.token"),
+        credentials_file: credentials_file.filter(|_| !is_instance),
+        has_region: reader.is_given("millrace.tier.region"),
+        is_virtual_hosted: addressing.map(|it| it == "virtual"),
+        encryption: text("millrace.tier.encryption").filter(|it| it != "none"),
+        kms_key_id: text("millrace.tier.encryption.kms.key.id"),
+        is_read_only: reader.boolean("millrace.tier.read.only"),
         truststore: text("millrace.tier.ssl.truststore.location"),
         read_bytes: reader.number("millrace.tier.read.bytes"),
         upload_ms: reader.integer("millrace.tier.upload.ms").try_into().ok(),

@@ -17,8 +17,15 @@ pub(crate) const TIER_PARTS_PER_UPLOAD: u32 = 16;
 /// The parts after which a range is not extended.
 pub(crate) const TIER_PARTS_PER_RANGE: u32 = 1024;
 
-/// The ranges of one partition. Uploads stop there until retention has dropped some.
+/// The ranges and pages in one manifest. Uploads stop there until retention has dropped some.
 pub(crate) const TIER_RANGES_MAX: usize = 65_536;
+
+/// The ranges that one page takes out of a manifest.
+pub(crate) const TIER_PAGE_RANGES: usize = 1024;
+
+/// The ranges at which a manifest gets its first page where no upgrade can be finalized. Release
+/// 0.3.0 cannot read pages, and would soon stop its uploads to such a manifest anyway.
+pub(crate) const TIER_LATE_PAGING_RANGES: usize = 60_000;
 
 /// The partitions of one shard that upload at a time.
 pub(crate) const TIER_UPLOADS_AT_ONCE: usize = 8;
@@ -35,8 +42,14 @@ pub(crate) const TIER_READ_AHEAD_BLOCKS: usize = 24;
 /// The least that a downloaded block or index counts in its budget. It bounds their number.
 pub(crate) const TIER_CACHED_BYTES_MIN: usize = 64 << 10;
 
-/// A downloaded block that nobody has read for this long is dropped.
+/// A downloaded block is dropped this long after a reader has passed its end.
 pub(crate) const TIER_CACHE_IDLE: Duration = Duration::from_secs(10);
+
+/// Any other downloaded block is dropped after this time without a read.
+pub(crate) const TIER_CACHE_IDLE_MAX: Duration = Duration::from_secs(300);
+
+/// The check intervals for which a block that a reader has begun cannot be evicted.
+pub(crate) const TIER_READER_PAUSE_INTERVALS: u32 = 10;
 
 /// How often a leader looks for work, and the pause after a failed download.
 pub(crate) const TIER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -48,8 +61,17 @@ pub(crate) const TIER_BACKOFF_MAX_INTERVALS: u32 = 8;
 /// error.
 pub(crate) const TIER_REQUEST_WAIT: Duration = Duration::from_secs(10);
 
-/// How long a single node's empty partition waits for its manifest before it takes writes.
-pub(crate) const TIER_EMPTY_LOG_WAIT: Duration = Duration::from_secs(3);
+/// The check intervals between two looks of a broker at the metadata backup and at its own object.
+pub(crate) const TIER_GUARD_INTERVALS: u32 = 2;
+
+/// The check intervals in which a running broker responds to a question in the bucket.
+pub(crate) const TIER_RESPONSE_INTERVALS: u32 = 10;
+
+/// How long a stopping broker waits for its last uploads, and then for its last metadata backup.
+pub(crate) const TIER_STOP_WAIT: Duration = Duration::from_secs(6);
+
+/// The dropped objects that a leader remembers while the store refuses to delete them.
+pub(crate) const TIER_DROPPED_MAX: usize = 1 << 16;
 
 /// How long a new replica waits for the bucket before it starts without the producer state. It is
 /// the default `delivery.timeout.ms`, after which no producer retries a batch.

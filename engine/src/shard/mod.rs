@@ -70,7 +70,7 @@ pub use self::{
     partition::offline::OfflinePartitions,
     replication::{ControllerRequests, History, Loss, Replication, Vitals},
     sync::{join, signal},
-    tiering::Tiering,
+    tiering::{Tiering, TieringStop},
     values::{
         activity::Activity,
         mirror::{MirrorAppend, MirrorRefusal, MirrorSample},

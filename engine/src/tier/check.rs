@@ -6,6 +6,7 @@ use super::folder::failure;
 use crate::{
     error::{Error, Kind, Result},
     io::bucket::{Bucket, BucketError, Condition, Version},
+    limits::{TIER_BLOCK_BYTES, TIER_PART_BLOCKS},
 };
 
 const WRITERS: u32 = 3;
@@ -17,13 +18,36 @@ const FIRST: &[u8] = b"the first version of a test object";
 /// # Errors
 /// `Invalid` if the store misbehaves, and `Retry` if a request fails.
 pub async fn check(bucket: &dyn Bucket, races: u32, random: u64) -> Result<()> {
-    let folder = format!("check-{random:016x}");
-    let trial = Trial { bucket, key: format!("{folder}/object"), folder };
+    let trial = Trial::new(bucket, random);
     let outcome = trial.run(races).await;
-    if outcome.as_ref().is_err_and(|error| error.kind() == Kind::Invalid) {
-        let _the_first_error_counts = bucket.delete(&trial.key).await;
+    if outcome.is_err() {
+        let _the_first_error_counts = trial.delete().await;
     }
     outcome
+}
+
+/// Writes, reads and deletes an object of the size of a whole part, which a proxy may refuse.
+///
+/// # Errors
+/// As [`check`].
+pub async fn check_part(bucket: &dyn Bucket, random: u64) -> Result<()> {
+    let trial = Trial::new(bucket, random);
+    let bytes = (TIER_PART_BLOCKS + 1) * TIER_BLOCK_BYTES;
+    let part: Vec<u8> = (0..251).cycle().take(bytes).collect();
+    let described = |error: BucketError| {
+        failure(&format!("{}, an object of {} MiB,", trial.key, bytes >> 20), &error)
+    };
+    let transfer = async {
+        bucket.put(&trial.key, part.clone(), Condition::None).await.map_err(described)?;
+        let (stored, _) = bucket.get(&trial.key, None, bytes).await.map_err(described)?;
+        require(*stored == *part, "changes the bytes of a large object")
+    };
+    transfer.await.and(trial.delete().await)
+}
+
+/// Deletes what a failed [`check`] with this `random` may have left.
+pub(crate) async fn clean_up_check(bucket: &dyn Bucket, random: u64) -> Result<()> {
+    Trial::new(bucket, random).delete().await
 }
 
 struct Trial<'a> {
@@ -43,7 +67,16 @@ fn require(holds: bool, fault: &str) -> Result<()> {
     holds.then_some(()).ok_or_else(refusal)
 }
 
-impl Trial<'_> {
+impl<'a> Trial<'a> {
+    fn new(bucket: &'a dyn Bucket, random: u64) -> Self {
+        let folder = format!("check-{random:016x}");
+        Self { bucket, key: format!("{folder}/object"), folder }
+    }
+
+    async fn delete(&self) -> Result<()> {
+        self.bucket.delete(&self.key).await.map_err(|error| failure(&self.key, &error))
+    }
+
     async fn run(&self, races: u32) -> Result<()> {
         let first = self.put(FIRST, Condition::Absent).await?;
         require(first.is_some() || self.get().await?.is_some(), "refuses to create an object")?;
@@ -61,7 +94,7 @@ impl Trial<'_> {
         let overwritten = self.put(b"x", Condition::Unchanged(stale)).await?;
         require(overwritten.is_none(), "ignores If-Match")?;
         let last = self.version().await?;
-        self.bucket.delete(&self.key).await.map_err(|error| failure(&self.key, &error))?;
+        self.delete().await?;
         require(self.get().await?.is_none(), "still serves a deleted object")?;
         let revived = self.put(b"x", Condition::Unchanged(last)).await?;
         require(revived.is_none(), "lets If-Match create a deleted object again")

@@ -1,13 +1,13 @@
 //! The folder of one partition: reading its objects, claiming its manifest, and deleting.
 
-use std::rc::Rc;
+use std::{collections::BTreeMap, rc::Rc};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::{
     index::{Block, Index},
     manifest::{Manifest, Range},
-    name::{MANIFEST, Name, ObjectKind},
+    name::{BACKUP, MANIFEST, Name, ObjectKind},
     state::EndState,
 };
 use crate::{
@@ -16,13 +16,18 @@ use crate::{
         bucket::{Bucket, BucketError, Condition, Version},
         buf::Slice,
     },
-    limits::{TIER_OBJECT_BYTES_MAX, TIER_REQUESTS_AT_ONCE},
+    limits::{
+        TIER_LATE_PAGING_RANGES, TIER_OBJECT_BYTES_MAX, TIER_PAGE_RANGES, TIER_REQUESTS_AT_ONCE,
+    },
     planted::{AnyBug, is_planted},
-    types::{LeaderEpoch, PartitionIndex, Tier, TierId},
+    types::{LeaderEpoch, Offset, PartitionIndex, Tier, TierId},
 };
 
 /// A manifest, and the version that the next write must find.
 pub(crate) type Claimed = (Manifest, Version);
+
+/// The objects of a folder with their sizes.
+pub(super) type Sizes = BTreeMap<Name, u64>;
 
 #[derive(Clone)]
 pub(crate) struct Folder {
@@ -101,23 +106,33 @@ impl Folder {
         written.map_err(|error| failure(&key, &error))
     }
 
-    /// Begins a new term of the manifest that was read, unless a later leader or another cluster
-    /// has claimed it (rule 3).
+    /// Fails if a later leader or another cluster has claimed the manifest (rule 3).
+    pub(crate) fn check_writer(
+        &self,
+        manifest: &Manifest,
+        owner: TierId,
+        epoch: LeaderEpoch,
+    ) -> Result<()> {
+        let writer = manifest.writer();
+        let fenced = |why: String| Err(Error::new(Kind::Fenced, format!("{} {why}", self.path)));
+        if writer.owner != owner {
+            return fenced(format!("belongs to another cluster, whose backup is {}", writer.owner));
+        }
+        if writer.leader_epoch > epoch {
+            return fenced(format!("belongs to the later leader epoch {}", writer.leader_epoch.0));
+        }
+        Ok(())
+    }
+
+    /// Begins a new term of the manifest that was read.
     pub(crate) async fn claim(
         &self,
         (mut manifest, version): Claimed,
         owner: TierId,
         epoch: LeaderEpoch,
     ) -> Result<Claimed> {
-        let writer = *manifest.writer();
-        let fenced = |why: String| Err(Error::new(Kind::Fenced, format!("{} {why}", self.path)));
-        if writer.owner != owner {
-            return fenced("belongs to another cluster, which was restored from it".to_owned());
-        }
-        if writer.leader_epoch > epoch {
-            return fenced(format!("belongs to the later leader epoch {}", writer.leader_epoch.0));
-        }
-        if is_planted(AnyBug::KeepTerm) && writer.term > 0 {
+        self.check_writer(&manifest, owner, epoch)?;
+        if is_planted(AnyBug::KeepTerm) && manifest.writer().term > 0 {
             return Ok((manifest, version));
         }
         manifest.begin_term(owner, epoch);
@@ -125,24 +140,68 @@ impl Folder {
         Ok((manifest, version))
     }
 
-    /// Takes the manifest over for a restored cluster. `None` if there is none.
-    pub(crate) async fn take_over(&self, owner: TierId) -> Result<Option<Manifest>> {
-        loop {
-            let Some((mut manifest, version)) = self.find_manifest().await? else {
-                return Ok(None);
-            };
-            if manifest.writer().owner == owner {
-                return Ok(Some(manifest));
-            }
-            manifest.begin_term(owner, manifest.writer().leader_epoch);
-            let (key, bytes) = (self.key(MANIFEST), manifest.encode(&self.path));
-            match self.bucket.put(&key, bytes, Condition::Unchanged(version)).await {
-                Ok(_) => return Ok(Some(manifest)),
-                // The old cluster is still running.
-                Err(BucketError::Conflict) => {}
-                Err(error) => return Err(failure(&key, &error)),
+    /// The bytes of the manifest, valid or not, with the condition for a write in their place.
+    pub(super) async fn any_manifest(&self) -> Result<(Option<Manifest>, Condition)> {
+        let key = self.key(MANIFEST);
+        match self.bucket.get(&key, None, TIER_OBJECT_BYTES_MAX).await {
+            Ok((bytes, it)) => Ok((Manifest::decode(&bytes, &self.path), Condition::Unchanged(it))),
+            Err(BucketError::Missing) => Ok((None, Condition::Absent)),
+            Err(error) => Err(failure(&key, &error)),
+        }
+    }
+
+    /// Writes a manifest for a new owner or after a repair. `false` if another write came first.
+    pub(super) async fn replace(
+        &self,
+        manifest: &mut Manifest,
+        condition: Condition,
+    ) -> Result<bool> {
+        if manifest.ranges().len() > TIER_LATE_PAGING_RANGES {
+            while let Some(page) = manifest.due_page(TIER_PAGE_RANGES) {
+                manifest.replace(&[self.put_page(&page).await?]);
             }
         }
+        let key = self.key(MANIFEST);
+        match self.bucket.put(&key, manifest.encode(&self.path), condition).await {
+            Err(BucketError::Conflict) => Ok(false),
+            written => written.map(|_| true).map_err(|error| failure(&key, &error)),
+        }
+    }
+
+    /// Uploads a page, and returns its entry.
+    pub(crate) async fn put_page(&self, page: &Manifest) -> Result<Range> {
+        let entry = page.summary();
+        let bytes = page.encode(&self.key(entry.index_name()));
+        let index_bytes = u32::try_from(bytes.len()).expect("a page is small");
+        self.put(entry.index_name(), bytes).await?;
+        Ok(Range { index_bytes, ..entry })
+    }
+
+    /// The page for an `entry` of `manifest`.
+    pub(crate) async fn page(&self, manifest: &Manifest, entry: &Range) -> Result<Manifest> {
+        assert!(entry.is_page, "a range has an index instead");
+        let key = self.key(entry.index_name());
+        let bytes = self.get(entry.index_name(), entry.index_bytes as usize).await?;
+        let page = Manifest::decode(&bytes, &key).filter(|it| it.is_page_of(entry, manifest));
+        page.ok_or_else(|| corrupt(&key))
+    }
+
+    /// `manifest` with the ranges of all pages that can be read, and why the others cannot.
+    pub(super) async fn unfold(
+        &self,
+        manifest: &Manifest,
+    ) -> Result<(Manifest, Vec<(Name, Error)>)> {
+        let (mut whole, mut faults) = (manifest.clone(), Vec::new());
+        for entry in manifest.ranges().iter().filter(|range| range.is_page) {
+            match self.page(manifest, entry).await {
+                Ok(page) => whole.replace(page.ranges()),
+                Err(error) if error.kind() == Kind::Corrupt => {
+                    faults.push((entry.index_name(), error))
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok((whole, faults))
     }
 
     pub(super) async fn get(&self, name: Name, max_bytes: usize) -> Result<Slice> {
@@ -176,7 +235,18 @@ impl Folder {
         range: &'a Range,
         index: &'a Index,
     ) -> impl futures_util::Stream<Item = Result<Slice>> + 'a {
-        let blocks = stream::iter(index.blocks()).map(move |block| self.block(range, block));
+        self.blocks_from(range, index, range.base)
+    }
+
+    /// The same for those that end after `from`.
+    pub(crate) fn blocks_from<'a>(
+        &'a self,
+        range: &'a Range,
+        index: &'a Index,
+        from: Offset,
+    ) -> impl futures_util::Stream<Item = Result<Slice>> + 'a {
+        let blocks =
+            stream::iter(index.blocks_from(from)).map(move |block| self.block(range, block));
         blocks.buffered(TIER_REQUESTS_AT_ONCE / 2)
     }
 
@@ -214,6 +284,19 @@ impl Folder {
         Ok((page.iter().filter_map(|(key, bytes)| Some((name(key)?, *bytes))).collect(), next))
     }
 
+    /// All objects whose keys sort after `after`.
+    pub(super) async fn list_all(&self, mut after: Option<String>) -> Result<Sizes> {
+        let mut sizes = Sizes::new();
+        loop {
+            let (page, next) = self.list(after.as_deref()).await?;
+            sizes.extend(page);
+            after = next;
+            if after.is_none() {
+                return Ok(sizes);
+            }
+        }
+    }
+
     /// Deletes the orphans in one page of the listing. Returns where the next page starts.
     pub(crate) async fn sweep(
         &self,
@@ -221,9 +304,16 @@ impl Folder {
         after: Option<&str>,
     ) -> Result<Option<String>> {
         let (page, next) = self.list(after).await?;
+        let mut opened = std::borrow::Cow::Borrowed(manifest);
+        for (name, _) in &page {
+            if let Some(entry) = opened.page_of(*name).copied() {
+                opened.to_mut().replace(self.page(manifest, &entry).await?.ranges());
+            }
+        }
         let is_orphan = |name: &Name| match is_planted(AnyBug::SweepLaterTerms) {
-            true => !manifest.lists(*name),
-            false => manifest.is_orphan(*name),
+            _ if name.kind == ObjectKind::Page => manifest.is_orphan(*name),
+            true => !opened.lists(*name),
+            false => opened.is_orphan(*name),
         };
         self.delete(page.into_iter().map(|(name, _)| name).filter(is_orphan)).await?;
         Ok(next)
@@ -237,13 +327,14 @@ async fn delete_all(bucket: &dyn Bucket, keys: impl Iterator<Item = String>) -> 
 
 /// Deletes all objects of a deleted tier, unless a cluster other than `owner` has taken it over.
 ///
-/// The manifests go first, which stops every leader. Those above `tier.ready` were never used.
+/// The manifests or the metadata backup go first, which stops every writer. The manifests above
+/// `tier.ready` were never used.
 pub(crate) async fn empty_folder(
     bucket: &Rc<dyn Bucket>,
     tier: &Tier,
     owner: TierId,
 ) -> Result<()> {
-    let indexes = (0..tier.ready).filter(|_| !tier.is_root());
+    let indexes = 0..if tier.is_root() { 0 } else { tier.ready };
     let folders =
         indexes.map(|index| Folder::new(bucket, tier, PartitionIndex(index.cast_signed())));
     let is_foreign = async |folder: Folder| match folder.find_manifest().await {
@@ -253,7 +344,8 @@ pub(crate) async fn empty_folder(
     if for_each(folders.clone(), is_foreign).await?.contains(&true) {
         return Ok(());
     }
-    delete_all(&**bucket, folders.map(|folder| folder.key(MANIFEST))).await?;
+    let backup = tier.is_root().then(|| format!("{}/{BACKUP}", tier.folder()));
+    delete_all(&**bucket, folders.map(|folder| folder.key(MANIFEST)).chain(backup)).await?;
     let (path, mut after) = (tier.folder(), None);
     loop {
         let listed = bucket.list(&path, after.as_deref()).await;

@@ -5,7 +5,7 @@ use crate::{
     batch::Header,
     crc::crc32c,
     fields::Fields,
-    limits::TIER_OBJECT_BYTES_MAX,
+    limits::{SEGMENT_BASES, TIER_OBJECT_BYTES_MAX},
     log::{Aborted, AbortedIndex, Format},
     types::{Offset, ProducerId},
 };
@@ -50,6 +50,12 @@ impl Block {
             crc: fields.u32()?,
         })
     }
+}
+
+/// The batches of a verified block, each with its position.
+pub(crate) fn batches_of(block: &[u8]) -> impl Iterator<Item = (usize, Header)> {
+    let header_at = |at: usize| Some((at, Header::from_prefix(block.get(at..)?)?));
+    std::iter::successors(header_at(0), move |(at, header)| header_at(at + header.size_bytes()))
 }
 
 #[derive(Clone, Debug, Default)]
@@ -104,6 +110,14 @@ impl Index {
             out.extend(numbers.into_iter().flat_map(i64::to_be_bytes));
         }
         FORMAT.encode(&out)
+    }
+
+    /// The offsets of the range whose index `bytes` are.
+    pub(super) fn span_of(bytes: &[u8]) -> Option<std::ops::Range<Offset>> {
+        let mut fields = Fields::new(FORMAT.decode(bytes)?);
+        let (base, end) = (fields.i64()?, fields.i64()?);
+        ((0..end).contains(&base) && SEGMENT_BASES.contains(&end))
+            .then_some(Offset(base)..Offset(end))
     }
 
     /// `None` unless `bytes` are the index of `range`.

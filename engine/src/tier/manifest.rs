@@ -10,14 +10,22 @@ use crate::{
 
 const FORMAT: Format = Format { magic: *b"MRTM", version: 1 };
 
+/// The format of a manifest that has a page.
+const PAGED_FORMAT: Format = Format { version: 2, ..FORMAT };
+
+/// The terms of one *era*. A repair begins a new era, and no sweep touches an earlier one.
+const ERA_TERMS: u32 = 1 << 20;
+
 /// What an index stores for each block.
 const BLOCK_ENTRY_BYTES: usize = 32;
 
-/// Consecutive offsets that one leader has uploaded from one of its segments.
+/// Consecutive offsets that one leader has uploaded from one of its segments, or the summary
+/// of a page, which is an object that lists many such ranges.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Range {
     pub(crate) id: RangeId,
-    /// How often it has been extended.
+    pub(crate) is_page: bool,
+    /// How often it has been extended. For a page, the term that wrote it.
     pub(crate) revision: u32,
     pub(crate) base: Offset,
     pub(crate) end: Offset,
@@ -53,8 +61,14 @@ impl Range {
         self.index_bytes == 0
     }
 
+    /// The object that says where its records are.
     pub(crate) fn index_name(&self) -> Name {
-        self.id.object(ObjectKind::Index, self.revision)
+        let kind = if self.is_page { ObjectKind::Page } else { ObjectKind::Index };
+        self.id.object(kind, self.revision)
+    }
+
+    pub(super) fn state_name(&self) -> Name {
+        self.id.object(ObjectKind::State, self.revision)
     }
 
     pub(super) fn objects(&self) -> impl Iterator<Item = Name> {
@@ -72,8 +86,9 @@ impl Range {
         out.extend(large.into_iter().flat_map(i64::to_be_bytes));
     }
 
-    fn decode(fields: &mut Fields<'_>) -> Option<Self> {
+    fn decode(fields: &mut Fields<'_>, is_page: bool) -> Option<Self> {
         let range = Self {
+            is_page,
             id: RangeId { term: fields.u32()?, sequence: fields.u32()? },
             revision: fields.u32()?,
             parts: fields.u32()?,
@@ -89,7 +104,7 @@ impl Range {
         };
         let is_valid = (Offset(0)..range.end).contains(&range.base)
             && range.parts <= TIER_PARTS_PER_RANGE
-            && range.bytes <= u64::from(range.parts) << 32;
+            && range.bytes <= if is_page { 1 << 47 } else { u64::from(range.parts) << 32 };
         is_valid.then_some(range)
     }
 }
@@ -162,7 +177,7 @@ impl Manifest {
     }
 
     pub(crate) fn bytes(&self) -> u64 {
-        self.ranges.iter().map(|range| range.bytes).sum()
+        self.ranges.iter().map(|range| range.bytes).fold(0, u64::saturating_add)
     }
 
     /// Whether another range fits.
@@ -172,7 +187,8 @@ impl Manifest {
 
     /// Begins a new term for this cluster and leader epoch.
     pub(super) fn begin_term(&mut self, owner: TierId, leader_epoch: LeaderEpoch) {
-        assert!(leader_epoch >= self.writer.leader_epoch, "an older leader does not claim");
+        let is_older = owner == self.writer.owner && leader_epoch < self.writer.leader_epoch;
+        assert!(!is_older, "an older leader does not claim");
         let (term, writes) = (self.writer.term + 1, self.writer.writes + 1);
         self.writer = Writer { owner, leader_epoch, term, writes, ..self.writer };
     }
@@ -196,12 +212,17 @@ impl Manifest {
     /// Adds a range at the end, or a new revision of the last one. Its state object must exist.
     pub(crate) fn append(&mut self, range: Range) {
         self.ranges.pop_if(|last| last.id == range.id);
+        let is_next = match self.ranges.last() {
+            Some(last) => follows(last, &range),
+            None => (range.base..range.end).contains(&self.start),
+        };
+        assert!(is_next && range.id.term <= self.writer.term, "a range continues the manifest");
         self.ranges.push(range);
         self.end_with(range);
     }
 
     /// Adds a range without objects up to `end`, so that uploads can continue after lost offsets.
-    pub(crate) fn skip_lost(&mut self, id: RangeId, end: Offset, now_ms: i64) {
+    pub(super) fn skip_lost(&mut self, id: RangeId, end: Offset, now_ms: i64) {
         self.append(Range { end, uploaded_ms: now_ms, ..Range::empty(id, self.end) });
         self.state = None;
     }
@@ -211,16 +232,33 @@ impl Manifest {
         let last = *ranges.last().expect("a copy has a range");
         (self.start, self.ranges) = (start, ranges);
         self.end_with(last);
+        assert!(self.is_consistent(), "a copy has no gap");
     }
 
     fn end_with(&mut self, last: Range) {
         assert!(last.end >= self.end, "the end never moves back (rule 2)");
-        (self.end, self.state) = (last.end, Some(last.id.object(ObjectKind::State, last.revision)));
-        assert!(self.is_consistent(), "a new range continues the manifest");
+        (self.end, self.state) = (last.end, Some(last.state_name()));
+    }
+
+    /// Replaces all ranges in a repair, which alone can move the end back. The objects of the
+    /// terms up to `highest_term` are kept from now on. `None` if no era is left.
+    pub(super) fn repaired(
+        &self,
+        ranges: Vec<Range>,
+        state: Option<Name>,
+        highest_term: u32,
+    ) -> Option<Self> {
+        let term = (self.writer.term.max(highest_term) / ERA_TERMS + 1).checked_mul(ERA_TERMS)?;
+        let writer = Writer { term, writes: self.writer.writes + 1, ..self.writer };
+        let start = ranges.first().map_or(self.start, |first| first.base);
+        let end = ranges.last().map_or(start, |last| last.end);
+        let mut repaired =
+            Some(Self { writer, start, end, state, ranges }).filter(Self::is_consistent)?;
+        repaired.start_at(self.start);
+        Some(repaired)
     }
 
     fn is_consistent(&self) -> bool {
-        let follows = |one: &Range, next: &Range| one.end == next.base && one.id < next.id;
         let is_covered = match (self.ranges.first(), self.ranges.last()) {
             (Some(first), Some(last)) => {
                 (first.base..first.end).contains(&self.start)
@@ -229,23 +267,29 @@ impl Manifest {
             }
             _ => self.start == self.end,
         };
-        is_covered && self.ranges.is_sorted_by(follows) && self.ranges.len() <= TIER_RANGES_MAX
+        is_covered && self.ranges.is_sorted_by(follows)
     }
 
-    /// Whether it refers to this object.
+    /// Whether it refers to this object, or has a page that may do so.
     pub(crate) fn lists(&self, name: Name) -> bool {
         let at = self.ranges.binary_search_by_key(&name.range, |range| range.id);
         let range = at.ok().map(|at| &self.ranges[at]);
         match name.kind {
-            ObjectKind::Part => range.is_some_and(|range| name.number < range.parts),
-            ObjectKind::Index => range.is_some_and(|range| name.number == range.revision),
             ObjectKind::State => self.state == Some(name),
+            _ if self.page_of(name).is_some() => true,
+            ObjectKind::Part => range.is_some_and(|range| name.number < range.parts),
+            ObjectKind::Index | ObjectKind::Page => range.is_some_and(|it| it.index_name() == name),
         }
+    }
+
+    /// Whether an object was written since the last repair.
+    pub(super) fn is_of_era(&self, name: Name) -> bool {
+        name.term() >= self.writer.term / ERA_TERMS * ERA_TERMS || self.writer.term == u32::MAX
     }
 
     /// Whether no later manifest can refer to this object (rule 4).
     pub(super) fn is_orphan(&self, name: Name) -> bool {
-        name.range.term < self.writer.term && !self.lists(name)
+        name.term() < self.writer.term && self.is_of_era(name) && !self.lists(name)
     }
 
     /// Its objects that `next` does not refer to.
@@ -265,12 +309,17 @@ impl Manifest {
         out.extend(small.flat_map(u32::to_be_bytes));
         let large = [writes.cast_signed(), seen_end.0, written_ms, self.start.0, self.end.0];
         out.extend(large.into_iter().flat_map(i64::to_be_bytes));
-        self.ranges.iter().for_each(|range| range.encode(&mut out));
-        FORMAT.encode(&out)
+        let is_paged = self.first_page().is_some();
+        for range in &self.ranges {
+            out.extend(is_paged.then_some(u8::from(range.is_page)));
+            range.encode(&mut out);
+        }
+        if is_paged { PAGED_FORMAT.encode(&out) } else { FORMAT.encode(&out) }
     }
 
     pub(super) fn decode(bytes: &[u8], folder: &str) -> Option<Self> {
-        let mut fields = Fields::new(FORMAT.decode(bytes)?);
+        let paged = PAGED_FORMAT.decode(bytes);
+        let mut fields = Fields::new(paged.or_else(|| FORMAT.decode(bytes))?);
         fields.string().filter(|stored| *stored == folder)?;
         let (owner, leader_epoch) = (TierId(fields.array()?), LeaderEpoch(fields.i32()?));
         let term = fields.u32().filter(|term| *term < u32::MAX)?;
@@ -281,9 +330,78 @@ impl Manifest {
         let writer = Writer { owner, leader_epoch, term, writes, seen_end, written_ms };
         let (start, end, mut ranges) = (Offset(fields.i64()?), Offset(fields.i64()?), Vec::new());
         while !fields.rest().is_empty() {
-            ranges.push(Range::decode(&mut fields)?);
+            let is_page = paged.is_some() && fields.u8().filter(|it| *it <= 1)? == 1;
+            ranges.push(Range::decode(&mut fields, is_page)?);
         }
-        let is_valid = [start, end, seen_end].iter().all(|it| SEGMENT_BASES.contains(&it.0));
+        let is_valid = [start, end, seen_end].iter().all(|it| SEGMENT_BASES.contains(&it.0))
+            && ranges.len() <= TIER_RANGES_MAX
+            && ranges.last().is_none_or(|last| !last.is_page);
         Some(Self { writer, start, end, state, ranges }).filter(|it| is_valid && it.is_consistent())
+    }
+}
+
+fn follows(one: &Range, next: &Range) -> bool {
+    one.end == next.base && one.id < next.id
+}
+
+// Pages. The oldest and the newest ranges stay in the manifest, for retention and for uploads. A
+// page is encoded as a manifest of its own, which has no pages.
+impl Manifest {
+    pub(crate) fn first_page(&self) -> Option<&Range> {
+        self.ranges.iter().find(|range| range.is_page)
+    }
+
+    /// The page that would list this part or index.
+    pub(super) fn page_of(&self, name: Name) -> Option<&Range> {
+        let before = &self.ranges[..self.ranges.partition_point(|range| range.id <= name.range)];
+        let is_of_range = matches!(name.kind, ObjectKind::Part | ObjectKind::Index);
+        before.last().filter(|range| range.is_page && is_of_range)
+    }
+
+    /// The next `count` ranges that are to leave the manifest, if enough have gathered.
+    pub(crate) fn due_page(&self, count: usize) -> Option<Self> {
+        let first = self.ranges.iter().rposition(|range| range.is_page).map_or(count, |at| at + 1);
+        let ranges =
+            self.ranges.get(first..first + count).filter(|_| first + count < self.ranges.len())?;
+        let (start, end) = (ranges.first()?.base, ranges.last()?.end);
+        Some(Self { writer: self.writer, start, end, state: None, ranges: ranges.to_vec() })
+    }
+
+    /// The entry that stands for this page, but for the size of its object.
+    pub(super) fn summary(&self) -> Range {
+        let [first, last] =
+            [self.ranges.first(), self.ranges.last()].map(|it| it.expect("a range"));
+        let newest = |time: fn(&Range) -> i64| self.ranges.iter().map(time).fold(-1, i64::max);
+        Range {
+            id: first.id,
+            is_page: true,
+            revision: self.writer.term,
+            base: first.base,
+            bytes: self.bytes(),
+            parts: 0,
+            index_bytes: 0,
+            max_timestamp_ms: newest(|range| range.max_timestamp_ms),
+            uploaded_ms: newest(|range| range.uploaded_ms),
+            first_epoch: first.first_epoch,
+            ..*last
+        }
+    }
+
+    /// Whether this is the page of `entry`, and fits into `manifest` in its place.
+    pub(super) fn is_page_of(&self, entry: &Range, manifest: &Self) -> bool {
+        let next = manifest.ranges_from(entry.end).first();
+        self.first_page().is_none()
+            && self.ranges.first().is_some_and(|it| (it.id, it.base) == (entry.id, entry.base))
+            && self.ranges.last().zip(next).is_some_and(|(last, next)| follows(last, next))
+    }
+
+    /// Replaces the entries that have the offsets of `entries`: ranges by their page, or back.
+    pub(crate) fn replace(&mut self, entries: &[Range]) {
+        let [first, last] = [entries.first(), entries.last()].map(|it| it.expect("an entry"));
+        let from = self.ranges.partition_point(|range| range.end <= first.base);
+        let to = self.ranges.partition_point(|range| range.end <= last.end);
+        assert!(self.ranges[from].base == first.base && self.ranges[to].base == last.end);
+        self.ranges.splice(from..to, entries.iter().copied());
+        self.ranges.drain(..self.ranges.len() - self.ranges_from(self.start).len());
     }
 }

@@ -8,7 +8,8 @@
 //! | `name`, `manifest`, `index`, `state` | the objects of a partition and their encodings |
 //! | `part` | building parts from batches |
 //! | `folder` | reading, claiming and sweeping a partition's folder |
-//! | `backup` | the metadata backup |
+//! | `inspect`, `repair` | comparing a manifest with its objects, and rebuilding or taking it |
+//! | `backup`, `presence` | the metadata backup, and who runs with it |
 //! | `check`, `verify`, `survey` | testing a store, its objects, and what a restore would bring |
 //! | `outline` | a manifest as the simulator's store sees it |
 //!
@@ -19,11 +20,14 @@ mod backup;
 mod check;
 mod folder;
 mod index;
+mod inspect;
 mod manifest;
 mod name;
 #[cfg(feature = "fake-io")]
 mod outline;
 mod part;
+mod presence;
+mod repair;
 mod state;
 mod survey;
 #[cfg(test)]
@@ -32,18 +36,22 @@ mod verify;
 
 #[cfg(feature = "fake-io")]
 pub use self::outline::Outline;
-pub use self::{
-    backup::{Backup, backups},
-    check::check,
-    survey::{TopicSurvey, survey},
-    verify::{Verification, verify},
-};
 pub(crate) use self::{
-    backup::{Request, Root},
+    backup::{Age, Root},
+    check::clean_up_check,
     folder::{Claimed, Folder, empty_folder, for_each},
-    index::{Block, Index},
+    index::{Block, Index, batches_of},
     manifest::{Manifest, Range},
     name::{Name, ObjectKind, RangeId},
     part::PartBuilder,
+    presence::{Liveness, Presence, ask},
     state::EndState,
+};
+pub use self::{
+    backup::{Backup, backups},
+    check::{check, check_part},
+    presence::find_living_owner,
+    repair::{RebuildOptions, Rebuilt, rebuild},
+    survey::{TopicSurvey, survey},
+    verify::{Verification, verify},
 };

@@ -2,7 +2,10 @@
 
 use std::fmt;
 
-/// The name of the one object that changes.
+/// The name of the metadata backup in the folder of a root tier.
+pub(super) const BACKUP: &str = "metadata";
+
+/// The name of the one object of a partition that changes.
 pub(super) const MANIFEST: &str = "manifest";
 
 /// Names a range. No two leaders have the same term, so no name is used twice (rule 3).
@@ -17,18 +20,24 @@ pub(crate) enum ObjectKind {
     Part,
     Index,
     State,
+    Page,
 }
 
 impl ObjectKind {
-    const ALL: [(Self, &str); 3] =
-        [(Self::Part, "part"), (Self::Index, "index"), (Self::State, "state")];
+    const ALL: [(Self, &str); 4] = [
+        (Self::Part, "part"),
+        (Self::Index, "index"),
+        (Self::State, "state"),
+        (Self::Page, "page"),
+    ];
 }
 
 /// The name of an immutable object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Name {
     pub(crate) range: RangeId,
-    /// The position of a part in its range, or the revision of the range for the other kinds.
+    /// The position of a part in its range, the term that wrote a page, or else the revision
+    /// of the range.
     pub(crate) number: u32,
     pub(crate) kind: ObjectKind,
 }
@@ -39,15 +48,24 @@ impl RangeId {
     }
 }
 
+impl fmt::Display for RangeId {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{:08x}-{:08x}", self.term, self.sequence)
+    }
+}
+
 impl fmt::Display for Name {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (RangeId { term, sequence }, suffix) =
-            (self.range, ObjectKind::ALL[self.kind as usize]);
-        write!(out, "{term:08x}-{sequence:08x}-{:08x}.{}", self.number, suffix.1)
+        write!(out, "{}-{:08x}.{}", self.range, self.number, ObjectKind::ALL[self.kind as usize].1)
     }
 }
 
 impl Name {
+    /// The term in which it was written.
+    pub(super) fn term(self) -> u32 {
+        if self.kind == ObjectKind::Page { self.number } else { self.range.term }
+    }
+
     /// The inverse of `Display`.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (numbers, suffix) = text.split_once('.')?;

@@ -27,10 +27,24 @@ impl Outline {
     /// `None` unless `bytes` are a valid manifest for `key`.
     #[must_use]
     pub fn of(key: &str, bytes: &[u8]) -> Option<Self> {
+        Self::with_pages(key, bytes, |_| None)
+    }
+
+    /// The same for a manifest that may have pages. `object` returns the bytes for a key.
+    #[must_use]
+    pub fn with_pages<'a>(
+        key: &str,
+        bytes: &[u8],
+        object: impl Fn(&str) -> Option<&'a [u8]>,
+    ) -> Option<Self> {
         let folder = key.strip_suffix(MANIFEST)?.strip_suffix('/')?;
-        let manifest = Manifest::decode(bytes, folder)?;
-        let names = manifest.ranges().iter().flat_map(Range::objects).chain(manifest.state());
-        let names: Vec<_> = names.collect();
+        let (mut manifest, mut names) = (Manifest::decode(bytes, folder)?, Vec::new());
+        while let Some(name) = manifest.first_page().map(Range::index_name) {
+            let key = format!("{folder}/{name}");
+            manifest.replace(Manifest::decode(object(&key)?, &key)?.ranges());
+            names.push(name);
+        }
+        names.extend(manifest.ranges().iter().flat_map(Range::objects).chain(manifest.state()));
         let key_of = |name| format!("{folder}/{name}");
         Some(Self {
             term: manifest.writer().term,

@@ -7,6 +7,7 @@ use futures_util::TryStreamExt;
 use super::{
     backup::Backup,
     folder::{Folder, corrupt, for_each},
+    inspect::Inspection,
     manifest::Manifest,
 };
 use crate::{
@@ -42,10 +43,14 @@ pub struct TopicSurvey {
     pub last_upload_ms: Option<i64>,
     /// One line for each corrupt or missing object that prevents its restore.
     pub faults: Vec<String>,
+    /// Whether a restore that falls back gets past all faults. The numbers are those of such a one.
+    pub can_fall_back: bool,
+    /// The offsets before the ends whose objects are missing or corrupt.
+    pub unreadable_offsets: u64,
 }
 
 /// The manifests of one topic, by partition.
-type Manifests = Vec<Option<(Folder, Manifest)>>;
+type Manifests = Vec<Option<(Folder, Inspection)>>;
 
 /// Surveys each topic of `backup`, in the order of [`Backup::topic_names`].
 ///
@@ -55,7 +60,9 @@ pub async fn survey(bucket: &Rc<dyn Bucket>, backup: &Backup) -> Result<Vec<Topi
     let (mut topics, mut seen_ends, mut of_offsets) = (Vec::new(), Vec::new(), Manifests::new());
     for topic in backup.topics() {
         let (survey, manifests) = survey_topic(bucket, topic).await?;
-        let seen = manifests.iter().map(|it| it.as_ref().map_or(0, |it| it.1.writer().seen_end.0));
+        let seen_end =
+            |(_, it): &(_, Inspection)| it.found.0.writer().seen_end.max(it.found.0.end()).0;
+        let seen = manifests.iter().map(|it| it.as_ref().map_or(0, seen_end));
         seen_ends.push(seen.collect::<Vec<_>>());
         topics.push(survey);
         if topic.name == OFFSETS_TOPIC {
@@ -65,15 +72,19 @@ pub async fn survey(bucket: &Rc<dyn Bucket>, backup: &Backup) -> Result<Vec<Topi
     let places: BTreeMap<_, _> = backup.topic_names().zip(0..).collect();
     let place = |name: &str, index| places.get(name).copied().zip(usize::try_from(index).ok());
     let mut faults = Vec::new();
-    for (folder, manifest) in of_offsets.iter().flatten() {
+    for (folder, inspection) in of_offsets.iter().flatten() {
         let end_of = |topic: Named<'_>, index: i32| {
             let Named::Name(name) = topic else { return None };
             let (at, index): (usize, usize) = place(name, index)?;
             topics[at].ends.get(index).copied().map(Offset)
         };
         let mut lowering = Lowering::new(end_of);
-        match Box::pin(replay(folder, manifest, &mut lowering)).await {
-            Err(error) if error.kind() == Kind::Corrupt => faults.push(error.to_string()),
+        match Box::pin(replay(folder, &inspection.usable, &mut lowering)).await {
+            // A running leader may have replaced an object since the inspection.
+            Err(error) if error.kind() == Kind::Corrupt => {
+                let is_same = folder.manifest().await?.1 == inspection.found.1;
+                faults.extend(is_same.then(|| error.to_string()));
+            }
             other => other?,
         }
         for (name, index, offset) in lowering.finish().filter_map(|it| it.committed) {
@@ -83,8 +94,9 @@ pub async fn survey(bucket: &Rc<dyn Bucket>, backup: &Backup) -> Result<Vec<Topi
     }
     for (topic, seen) in topics.iter_mut().zip(seen_ends) {
         let lost = seen.iter().zip(&topic.ends).map(|(seen, end)| seen.max(end).abs_diff(*end));
-        topic.lost_offsets = lost.fold(0, u64::saturating_add);
+        topic.lost_offsets = lost.fold(topic.unreadable_offsets, u64::saturating_add);
         if topic.name == OFFSETS_TOPIC {
+            topic.can_fall_back &= faults.is_empty();
             topic.faults.append(&mut faults);
         }
     }
@@ -99,12 +111,12 @@ async fn survey_topic(
         let Some(tier) = &topic.tier else { return Ok(Ok(None)) };
         let folder = Folder::new(bucket, tier, index);
         let found = async {
-            let manifest = match folder.find_manifest().await? {
+            let found = match folder.find_manifest().await? {
                 None if !tier.is_ready(index) => return Ok(None),
-                None => folder.manifest().await?.0,
-                Some((manifest, _)) => manifest,
+                None => folder.manifest().await?,
+                Some(found) => found,
             };
-            Ok(Some((folder.clone(), manifest)))
+            Ok(Some((folder.clone(), Box::pin(folder.inspect(found, tier.is_backup)).await?)))
         };
         match found.await as Result<_> {
             Err(error) if error.kind() != Kind::Corrupt => Err(error),
@@ -115,22 +127,28 @@ async fn survey_topic(
         name: topic.name.clone(),
         replication_factor: topic.replication_factor,
         is_tiered: topic.tier.is_some(),
+        can_fall_back: true,
         ..TopicSurvey::default()
     };
     let mut manifests = Manifests::new();
     for found in for_each((0..).map(PartitionIndex).take(topic.partitions), read).await? {
         survey.faults.extend(found.as_ref().err().map(ToString::to_string));
+        survey.can_fall_back &= found.is_ok();
         let found = found.ok().flatten();
-        survey.add(found.as_ref().map(|(_, manifest)| manifest));
+        survey.add(found.as_ref().map(|(_, inspection)| inspection));
         manifests.push(found);
     }
     Ok((survey, manifests))
 }
 
 impl TopicSurvey {
-    fn add(&mut self, manifest: Option<&Manifest>) {
-        self.ends.push(manifest.map_or(0, |it| it.end().0));
-        let Some(manifest) = manifest else { return };
+    fn add(&mut self, inspection: Option<&Inspection>) {
+        self.ends.push(inspection.map_or(0, |it| it.usable.end().0));
+        let Some(Inspection { usable: manifest, faults, unreadable, .. }) = inspection else {
+            return;
+        };
+        self.faults.extend(faults.iter().map(ToString::to_string));
+        self.unreadable_offsets = self.unreadable_offsets.saturating_add(*unreadable);
         self.offsets = self.offsets.saturating_add(manifest.end().0.abs_diff(manifest.start().0));
         self.bytes = self.bytes.saturating_add(manifest.bytes());
         let uploaded_ms = manifest.ranges().last().map(|range| range.uploaded_ms);

@@ -1,5 +1,7 @@
 //! The objects of a bucket: what they hold after an upload, and hostile bytes for each decoder.
 
+use std::collections::BTreeMap;
+
 use super::{
     Backup, Block, EndState, Index, Manifest, Name, ObjectKind, PartBuilder, Range, RangeId,
 };
@@ -8,6 +10,7 @@ use crate::{
     crc::crc32c,
     fuzz::{Random, damage, reaching_runs},
     io::buf::{Chain, Slice},
+    limits::TIER_PAGE_RANGES,
     log::{Aborted, AbortedIndex, FRAME_BYTES, Format, ProducerSnapshot},
     meta::{MetaRecord, replicated},
     types::{LeaderEpoch, Offset, ProducerId, TierId},
@@ -135,6 +138,71 @@ fn only_unlisted_objects_of_earlier_terms_are_orphans() {
     assert_eq!(candidates.map(|name| after.is_orphan(name)), [true, false, true, false]);
     assert_eq!(Name::parse(&dropped[0]), Some(part(1, 0)));
     assert_eq!(["manifest", "1-0-0.part", "notes.txt"].map(Name::parse), [None; 3]);
+}
+
+#[test]
+fn a_repair_keeps_the_objects_of_earlier_terms() {
+    let before = manifest();
+    let after = before.repaired(before.ranges()[..1].to_vec(), None, 7).expect("an era is left");
+    let left_out = before.ranges()[1].index_name();
+    assert_eq!((after.start(), after.end()), (Offset(2), Offset(4)));
+    assert!(after.writer().term > 7 && !after.lists(left_out) && !after.is_orphan(left_out));
+}
+
+/// A leader's steps with a segment every ten minutes. Returns the pages, by their names.
+fn upload_for_ten_years(manifest: &mut Manifest) -> BTreeMap<Name, Vec<u8>> {
+    const SEGMENT_MS: i64 = 600_000;
+    let mut pages = BTreeMap::new();
+    for number in 0..10 * 366 * 24 * 6 {
+        let (id, now_ms) = (RangeId { term: 1, sequence: number }, i64::from(number) * SEGMENT_MS);
+        let (empty, end) = (Range::empty(id, manifest.end()), manifest.end().plus(1_000));
+        let (bytes, max_timestamp_ms, uploaded_ms) = (1 << 30, now_ms, now_ms);
+        manifest.append(Range {
+            end,
+            bytes,
+            parts: 128,
+            index_bytes: 32_800,
+            max_timestamp_ms,
+            uploaded_ms,
+            ..empty
+        });
+        let is_evening = number % 144 == 0;
+        if let Some(page) = is_evening.then(|| manifest.due_page(TIER_PAGE_RANGES)).flatten() {
+            let (before, entry) = (manifest.clone(), Range { index_bytes: 1, ..page.summary() });
+            pages.insert(entry.index_name(), page.encode(FOLDER));
+            manifest.replace(&[entry]);
+            assert!(pages.len() > 3 || before.dropped_by(manifest).next().is_none());
+        }
+        assert!(manifest.ranges().len() < 3 * TIER_PAGE_RANGES, "after {number} segments");
+    }
+    pages
+}
+
+#[test]
+fn a_manifest_stays_small_for_ten_years_and_retention_then_reaches_every_range_once() {
+    let mut manifest = Manifest::empty(OWNER, 0);
+    manifest.begin_term(OWNER, LeaderEpoch(0));
+    let pages = upload_for_ten_years(&mut manifest);
+    let (bytes, segments) = (manifest.encode(FOLDER), manifest.end().0.unsigned_abs() / 1_000);
+    assert!(bytes.len() < 200_000 && pages.values().all(|page| page.len() < 80_000));
+    assert_eq!((segments, manifest.bytes()), (527_040, 527_040 << 30));
+    assert_eq!(Manifest::decode(&bytes, FOLDER).as_ref(), Some(&manifest));
+    let mut next = 0;
+    while manifest.start() < manifest.end() {
+        if let Some(entry) = manifest.ranges().first().copied().filter(|it| it.is_page) {
+            let page = Manifest::decode(&pages[&entry.index_name()], FOLDER).expect("a page");
+            assert!(page.is_page_of(&entry, &manifest));
+            manifest.replace(page.ranges());
+            assert!(!manifest.lists(entry.index_name()));
+        }
+        let start = manifest.first_page().map_or(manifest.end(), |page| page.base);
+        for range in manifest.ranges().iter().take_while(|range| range.end <= start) {
+            assert_eq!((range.id.sequence, range.base), (next, Offset(i64::from(next) * 1_000)));
+            next += 1;
+        }
+        manifest.start_at(start);
+    }
+    assert_eq!(u64::from(next), segments);
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Checks that the objects of a cluster are all there and intact. The cluster may be running.
 
-use std::{collections::BTreeMap, rc::Rc};
+use std::rc::Rc;
 
 use super::{
     backup::Backup,
-    folder::{Folder, corrupt, failure},
+    folder::{Folder, Sizes, corrupt, failure},
     index::Index,
     manifest::{Manifest, Range},
     name::{Name, ObjectKind},
@@ -36,6 +36,9 @@ pub struct Verification {
     pub pending_objects: u64,
     /// The folders of deleted topics that still have objects.
     pub deleted_folders: Vec<String>,
+    /// The keys of unlisted objects that no leader deletes, because they may hold the only copy of
+    /// records: those that a repair has left out, and those beside a manifest that is not valid.
+    pub unexplained: Vec<String>,
     /// The folders that no backup knows.
     pub unknown_folders: Vec<String>,
 }
@@ -58,7 +61,7 @@ pub async fn verify(
         for tier in live.clone() {
             for index in 0..tier.ready {
                 let folder = Folder::new(bucket, tier, PartitionIndex(index.cast_signed()));
-                Box::pin(found.add_partition(&folder, reads_parts)).await?;
+                Box::pin(found.add_partition(&folder, tier.is_backup, reads_parts)).await?;
             }
         }
         let deleted: Vec<_> = backup.saved().deleted.iter().map(Tier::folder).collect();
@@ -95,16 +98,24 @@ fn noted<T>(faults: &mut Faults, name: Name, outcome: Result<T>) -> Result<Optio
 }
 
 impl Verification {
-    async fn add_partition(&mut self, folder: &Folder, reads_parts: bool) -> Result<()> {
-        let manifest = match folder.manifest().await {
+    async fn add_partition(
+        &mut self,
+        folder: &Folder,
+        is_backup: bool,
+        reads_parts: bool,
+    ) -> Result<()> {
+        let found = match folder.manifest().await {
             Err(error) if error.kind() == Kind::Corrupt => {
                 self.faults.push(error.to_string());
+                let names = folder.list_all(None).await?.into_keys();
+                self.unexplained.extend(names.map(|name| folder.key(name)));
                 return Ok(());
             }
-            other => other?.0,
+            other => other?,
         };
-        let (sizes, mut faults) = (list_all(folder).await?, Faults::new());
-        for range in manifest.ranges() {
+        let sizes = folder.list_all(None).await?;
+        let (manifest, mut faults) = folder.unfold(&found.0).await?;
+        for range in manifest.ranges().iter().filter(|range| !range.is_page) {
             let index = noted(&mut faults, range.index_name(), folder.index(range).await)?;
             for number in 0..range.parts {
                 let name = range.id.object(ObjectKind::Part, number);
@@ -115,7 +126,10 @@ impl Verification {
         if let Some(name) = manifest.state() {
             noted(&mut faults, name, folder.state(&manifest).await)?;
         }
-        self.count(folder, &manifest, &sizes);
+        let older = folder.check_latest(&found, is_backup).await.err();
+        let older = older.filter(|error| error.kind() == Kind::Corrupt);
+        self.count(folder, [&found.0, &manifest], &sizes, older.is_none());
+        self.faults.extend(older.map(|error| error.to_string()));
         if !faults.is_empty() {
             // The leader may have dropped an object meanwhile.
             let latest = folder.find_manifest().await?;
@@ -125,28 +139,28 @@ impl Verification {
         Ok(())
     }
 
-    fn count(&mut self, folder: &Folder, manifest: &Manifest, sizes: &BTreeMap<Name, u64>) {
+    fn count(
+        &mut self,
+        folder: &Folder,
+        manifests: [&Manifest; 2],
+        sizes: &Sizes,
+        is_latest: bool,
+    ) {
+        let [with_pages, manifest] = manifests;
         self.partitions += 1;
         self.bytes += manifest.bytes();
         let objects = manifest.ranges().iter().flat_map(Range::objects).chain(manifest.state());
         self.objects += objects.count() as u64;
-        for name in sizes.keys().filter(|name| !manifest.lists(**name)) {
-            match manifest.is_orphan(*name) {
+        let of_kind =
+            |name: Name| if name.kind == ObjectKind::Page { with_pages } else { manifest };
+        for name in sizes.keys().copied().filter(|name| !of_kind(*name).lists(*name)) {
+            match manifest.is_orphan(name) {
+                _ if !is_latest || !manifest.is_of_era(name) => {
+                    self.unexplained.push(folder.key(name))
+                }
                 true => self.orphans.push(folder.key(name)),
                 false => self.pending_objects += 1,
             }
-        }
-    }
-}
-
-async fn list_all(folder: &Folder) -> Result<BTreeMap<Name, u64>> {
-    let (mut sizes, mut after) = (BTreeMap::new(), None);
-    loop {
-        let (page, next) = folder.list(after.as_deref()).await?;
-        sizes.extend(page);
-        after = next;
-        if after.is_none() {
-            return Ok(sizes);
         }
     }
 }

@@ -45,7 +45,8 @@ pub(crate) struct Tier {
     pub(crate) state: TierState,
     /// Whether the whole log stays local, and the bucket only has a copy.
     pub(crate) is_backup: bool,
-    /// The partitions below this index have a manifest. For the root, 1 once it has its object.
+    /// The partitions below this index have a manifest. For the root, it is the *generation* of
+    /// the metadata backup, which is 0 until there is one.
     pub(crate) ready: u32,
     /// If it was restored: the first leader epoch of this cluster. Else 0.
     pub(crate) first_epoch: LeaderEpoch,
@@ -79,5 +80,50 @@ impl Tier {
     /// The name of its folder.
     pub(crate) fn folder(&self) -> String {
         format!("{:.*}-{}", Self::NAME_BYTES_MAX, self.topic, self.id)
+    }
+}
+
+/// What one broker says about its bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TierStatus {
+    /// The ID of its cluster's metadata backup, once it has one.
+    pub backup: Option<String>,
+    /// Whether it has proof that it may change the bucket.
+    pub may_write: bool,
+    /// What is wrong: the name of a [`TierProblem`], and a line that explains it.
+    pub problems: Vec<(String, String)>,
+}
+
+/// What can be wrong with tiered storage on a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TierProblem {
+    /// The cluster uses a bucket, but this broker has no `millrace.tier.url`.
+    NotSet,
+    /// The store does not respond, or refuses requests.
+    StoreFailing,
+    /// The store has failed the test of conditional writes.
+    StoreUnsafe,
+    /// The bucket belongs to another cluster, or to a later copy of this one.
+    LockedOut,
+    /// The metadata backup, a restore or the deletion of a topic does not get on.
+    BackupStalled,
+    /// Partitions cannot upload, delete or start from the bucket.
+    PartitionsFailing,
+}
+
+impl TierProblem {
+    /// Its name for programs, which does not change.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::NotSet => "bucket_not_set",
+            Self::StoreFailing => "bucket_store_failing",
+            Self::StoreUnsafe => "bucket_store_unsafe",
+            Self::LockedOut => "bucket_locked_out",
+            Self::BackupStalled => "bucket_backup_stalled",
+            Self::PartitionsFailing => "bucket_partitions_failing",
+        }
     }
 }

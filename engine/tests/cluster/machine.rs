@@ -62,6 +62,9 @@ pub struct Machine {
     /// Stands for the local metadata log, which has its own crash tests.
     cluster_id: Rc<RefCell<Option<String>>>,
     boot_id: u64,
+    /// Tells it from a clone.
+    serial_number: u64,
+    is_alone: bool,
     is_paused: bool,
     sickness: Option<Sickness>,
     /// Whether the disk has been full at any time since the process started.
@@ -73,8 +76,25 @@ pub struct Machine {
 
 impl Machine {
     pub fn new(index: usize, wires: Rc<Wires>, settings: &[String], seed: u64) -> Self {
+        Self::among(VOTERS, index, wires, settings, seed)
+    }
+
+    /// A node whose shards work as those of a single node do. A quorum of one stands for the
+    /// metadata writer, which needs a thread.
+    pub fn alone(wires: Rc<Wires>, settings: &[String], seed: u64) -> Self {
+        Self::among(1, 0, wires, settings, seed)
+    }
+
+    fn among(
+        voters: usize,
+        index: usize,
+        wires: Rc<Wires>,
+        settings: &[String],
+        seed: u64,
+    ) -> Self {
+        let is_alone = voters == 1;
         let voters: Vec<_> =
-            (0..VOTERS).map(|it| format!("{}@{}", it + 1, address_of(it))).collect();
+            (0..voters).map(|it| format!("{}@{}", it + 1, address_of(it))).collect();
         let mut set = settings.to_vec();
         set.push("log.dirs=/data".to_owned());
         set.push(format!("node.id={}", index + 1));
@@ -93,6 +113,8 @@ impl Machine {
             process: None,
             cluster_id: Rc::default(),
             boot_id: 1,
+            serial_number: seed,
+            is_alone,
             is_paused: false,
             sickness: None,
             has_been_full: false,
@@ -196,6 +218,8 @@ impl Machine {
             backlog: self.wires.listen(self.index),
             cluster_id: self.cluster_id.clone(),
             bucket: self.bucket.clone(),
+            place: self.serial_number.wrapping_add(self.boot_id),
+            is_alone: self.is_alone,
         };
         let process = Process::start(self.sim(), setup);
         if self.is_damaged {

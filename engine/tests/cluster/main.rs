@@ -5,7 +5,8 @@
 //! disks, and stuck shards. Clients produce, consume and commit offsets, and a second kind of run
 //! adds transactional clients. A third adds two mirrors that copy one topic, and a fourth a share
 //! group. A fifth has tiered topics, and an object store that is slow, fails and writes late. A
-//! sixth has an operator who mixes up disks and follows the recovery procedures in any order.
+//! sixth has an operator who mixes up disks and follows the recovery procedures in any order,
+//! and a seventh one who mixes up buckets, their objects and clones of a node.
 //!
 //! The nodes run the real control plane, shards and logs. The safety rules are checked after every
 //! step, and liveness and the replicas' contents at the end. `MILLRACE_SIM_SEED` and
@@ -35,7 +36,10 @@ use millrace_engine::{
     planted::{AnyBug, plant_any, remove_planted},
 };
 use store::Trouble;
-use tiers::{HIDDEN, REPLACED};
+use tiers::{
+    HIDDEN, REPLACED,
+    operator::{BucketMistake, LOST},
+};
 use world::{
     World,
     damage::{Files, Outage},
@@ -435,4 +439,30 @@ fn tier_rule_6_a_reset_while_the_manifest_is_unknown_is_caught() {
 #[test]
 fn a_tier_backup_that_compaction_has_overtaken_is_caught() {
     assert_breaks_tier(AnyBug::UploadAfterCompaction, &[COPY], TierFault::LongOutage);
+}
+
+fn run_bucket_mistake(seed: u64, mistake: BucketMistake) -> Result<u64, String> {
+    notice::set_level(if is_verbose() { Level::Info } else { Level::Fatal });
+    tiers::operator::run(seed, mistake)
+}
+
+#[test]
+fn an_operators_mistakes_with_a_bucket_lose_no_record() {
+    run_seeds("mistakes_with_a_bucket", 10, |seed| {
+        let all = BucketMistake::ALL;
+        run_bucket_mistake(seed, all[usize::try_from(seed).expect("64 bits") % all.len()])
+    });
+}
+
+#[test]
+fn each_bug_that_turns_a_mistake_with_a_bucket_into_a_loss_is_caught() {
+    let bugs = [
+        (AnyBug::TrustOlderManifest, BucketMistake::OlderManifest),
+        (AnyBug::TrustCopiedDisk, BucketMistake::Clone),
+        (AnyBug::ServeUncheckedLog, BucketMistake::LostDirectory),
+        (AnyBug::AdoptStartBeyondBucket, BucketMistake::LateTiering),
+    ];
+    for (bug, mistake) in bugs {
+        assert_found(bug, |seed| run_bucket_mistake(seed, mistake), |it| it.starts_with(LOST));
+    }
 }

@@ -27,7 +27,7 @@ use millrace_engine::{
     meta::Image,
     shard::{
         History, LogDirectory, Loss, OfflinePartitions, Replication, Shard, ShardSetup, Tiering,
-        join::Join, message::ShardMessage, owner_in_cluster,
+        join::Join, message::ShardMessage,
     },
     types::{ShardId, TopicPartition},
 };
@@ -49,6 +49,10 @@ pub struct Setup {
     pub backlog: Backlog,
     pub cluster_id: Rc<RefCell<Option<String>>>,
     pub bucket: Option<Rc<dyn Bucket>>,
+    /// Names the machine and its boot.
+    pub place: u64,
+    /// Whether its shards do without replication, as those of a single node do.
+    pub is_alone: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,7 +82,7 @@ pub struct Process {
 
 impl Process {
     pub fn start(sim: &Sim, setup: Setup) -> Rc<Self> {
-        let Setup { options, network, backlog, cluster_id, bucket } = setup;
+        let Setup { options, network, backlog, cluster_id, bucket, place, is_alone } = setup;
         let count = usize::from(options.registration.as_ref().expect("it is a broker").shards);
         let (env, incarnation, status) = (sim.env(), options.incarnation, options.status.clone());
         let node = Node::new(env.clone(), network.clone(), options);
@@ -105,6 +109,8 @@ impl Process {
             incarnation,
             cluster_id,
             bucket,
+            place,
+            is_alone,
         };
         env.spawn(async move {
             let failure = match Box::pin(startup.run()).await {
@@ -165,7 +171,7 @@ impl Process {
 
     pub fn owner(&self, id: TopicPartition) -> Option<Shard<FakeEnv>> {
         let shards = self.shards.borrow();
-        let owner = owner_in_cluster(id, u16::try_from(shards.len()).expect("small"));
+        let owner = shards.iter().flatten().next()?.owner(id);
         shards[usize::from(owner.0)].clone()
     }
 
@@ -239,6 +245,8 @@ struct Startup {
     incarnation: u64,
     cluster_id: Rc<RefCell<Option<String>>>,
     bucket: Option<Rc<dyn Bucket>>,
+    place: u64,
+    is_alone: bool,
 }
 
 impl Startup {
@@ -294,16 +302,17 @@ impl Startup {
             let (replication, process) = (self.replication(history), self.process.clone());
             let (node, slot, bucket) =
                 (self.node.clone(), join.slot(id.into()), self.bucket.clone());
+            let (replication, place) = ((!self.is_alone).then_some(replication), self.place);
             env.spawn(async move {
-                let shard = Box::pin(Shard::start_with(setup, mesh, Some(replication))).await;
+                let shard = Box::pin(Shard::start_with(setup, mesh, replication)).await;
                 process.shards.borrow_mut()[usize::from(id)] = Some(shard.clone());
-                node.watch(shard.vitals().expect("it is a member's"));
+                shard.vitals().into_iter().for_each(|vitals| node.watch(vitals));
                 if process.is_scrubbing.get() {
                     start_scrubber(&shard);
                 }
                 shard.faults_reported().await;
                 start_maintenance(&shard);
-                bucket.into_iter().for_each(|bucket| start_tiering(&shard, &node, bucket));
+                bucket.into_iter().for_each(|bucket| start_tiering(&shard, &node, bucket, place));
                 slot.fulfil(());
             });
         }
@@ -342,12 +351,13 @@ impl Startup {
 }
 
 /// A block has a few batches or a whole segment, and a few downloads or many fit into memory.
-fn start_tiering(shard: &Shard<FakeEnv>, node: &Node, bucket: Rc<dyn Bucket>) {
+fn start_tiering(shard: &Shard<FakeEnv>, node: &Node, bucket: Rc<dyn Bucket>, place: u64) {
     let (node, mut random) = (node.clone(), Random::new(shard.env().next_u64()));
     let submit = Box::new(move |submission| node.submit(submission));
     let tiering = Tiering::new(bucket, submit, random.pick(&[2 << 20, 64 << 20]));
     let interval = Duration::from_millis(TIER_INTERVAL_MS as u64);
     let tiering = tiering.scaled_down(random.pick(&[200, 600, 4_000]), interval);
+    let tiering = tiering.with_page_ranges(random.pick(&[2, 5, 1_024])).at_place(place);
     shard.env().spawn(Box::pin(shard.clone().run_tiering(tiering)));
 }
 

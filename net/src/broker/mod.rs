@@ -16,6 +16,7 @@ mod route;
 mod shard;
 mod sickness;
 mod sockets;
+mod tiering;
 
 use std::{
     hash::{BuildHasher, RandomState},
@@ -88,6 +89,7 @@ struct Plan {
     cache: Option<Arc<CacheBudget>>,
     /// The store of tiered storage, if one is set.
     store: Option<Store>,
+    last_uploads: Arc<tiering::LastUploads>,
     /// What the shards cannot open, for all of them to tell.
     offline: OfflinePartitions,
     ready: Mutex<mpsc::SyncSender<Result<Ready>>>,
@@ -157,13 +159,13 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     published.fetch_max(image.version(), Ordering::AcqRel);
     warn_about_ignored_metadata(&image);
     let (ready_sender, ready) = mpsc::sync_channel(options.shards);
-    let nodes = sockets::nodes(&config, image.node_id(), &sockets);
-    let plan = nodes.map(|nodes| Plan {
+    let plan = sockets::nodes(&config, image.node_id(), &sockets).map(|nodes| Plan {
         nodes: Arc::new(nodes),
         health,
         memory_scale: options.memory_scale,
         cache: resources::cache_budget(&config, &options),
         store,
+        last_uploads: Arc::default(),
         offline: OfflinePartitions::default(),
         quotas: quota_settings(&config.quotas),
         config,
@@ -341,12 +343,13 @@ impl Running {
         let remote = self.broker.as_ref().map(|(_, shards)| shards.remote());
         let control = self.control.as_ref().map(Control::link);
         let monitor = Arc::downgrade(&self.monitor);
+        let uploads = self.broker.as_ref().map(|it| it.0.last_uploads.clone()).unwrap_or_default();
         move || {
             if let Some(monitor) = monitor.upgrade() {
                 monitor.set_stopping();
             }
-            match &control {
-                Some(control) => control.leave(),
+            match control.clone() {
+                Some(control) => uploads.before(move || control.leave()),
                 None => remote.iter().for_each(stop_shards),
             }
         }

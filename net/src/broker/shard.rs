@@ -19,7 +19,7 @@ use millrace_engine::{
     },
     limits::{CLEAN_KEYS_MAX_BYTES, CLEAN_KEYS_MIN_BYTES},
     log::{CleanerLimits, JournalOptions},
-    shard::{LogDirectory, Shard, ShardSetup, Tiering, message::ShardMessage, signal::Signal},
+    shard::{LogDirectory, Shard, ShardSetup, message::ShardMessage, signal::Signal},
 };
 
 use super::{Plan, Ready, accept, address_limit::AddressLimit};
@@ -46,7 +46,7 @@ pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
         None => (Rc::default(), Vec::new()),
     };
     start_log_maintenance(&shard, &plan.config, plan.memory_scale);
-    start_tiering(&shard, &plan);
+    let tiering = super::tiering::start(&shard, &plan);
     let broker = Rc::new(broker_of(&plan, shard.clone(), recorder));
     let connections = Connections::scaled(broker.clone(), plan.memory_scale);
     env.spawn(conn::sweep::run(connections.clone()));
@@ -62,6 +62,9 @@ pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
         start_accepting(&broker, &plan);
     }
     serve(&broker, &connections, AddressLimit::new(plan.address_counts.clone())).await;
+    if let Some(tiering) = tiering {
+        tiering.end().await;
+    }
     race(listed.wait(), env.sleep(limits::DRAIN_DEADLINE)).await;
     let closed = shard.close().await;
     plan.hops.fetch_add(shard.counters().hops, Ordering::AcqRel);
@@ -115,16 +118,6 @@ fn start_log_maintenance(shard: &Shard<RealEnv>, config: &BrokerConfig, scale: M
         let share = config.scrub_bytes_per_second as f64 / f64::from(shards);
         env.spawn_background(shard.clone().run_scrubber(interval, share));
     }
-}
-
-fn start_tiering(shard: &Shard<RealEnv>, plan: &Plan) {
-    let Some((store, config)) = plan.store.clone().zip(plan.config.tier()) else { return };
-    let is_given = plan.config.is_set("millrace.tier.read.bytes");
-    let bytes =
-        if is_given { config.read_bytes } else { plan.memory_scale.apply(config.read_bytes) };
-    let meta = plan.meta.clone();
-    let tiering = Tiering::new(Rc::new(store), Box::new(move |it| meta.enqueue(it)), bytes);
-    shard.env().spawn_background(shard.clone().run_tiering(tiering));
 }
 
 async fn open(

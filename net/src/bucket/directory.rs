@@ -24,6 +24,9 @@ use crate::limits::{BUCKET_LEFTOVER_AGE, BUCKET_PAGE_KEYS};
 /// Topics may start with a dot, but no folder of the bucket lacks an ID at its end.
 const SCRATCH: &str = ".scratch";
 
+/// Begins the folder of each cluster's metadata backup.
+const BACKUPS: &str = "__cluster_metadata-";
+
 pub(super) struct Directory {
     root: PathBuf,
     /// Whether the root has been seen. If it disappears later, that is an outage.
@@ -52,7 +55,14 @@ impl Directory {
         let failed = |error| BucketError::Failed(format!("{}: {error}", self.root.display()));
         let found = outcome.map_err(failed)?;
         if found.is_none() {
-            fs::metadata(self.root.join(SCRATCH)).map_err(failed)?;
+            // A copy may lack the scratch folder, but an unmounted volume has no backup either.
+            let is_backup =
+                |it: fs::DirEntry| it.file_name().to_string_lossy().starts_with(BACKUPS);
+            let is_copy = || fs::read_dir(&self.root).is_ok_and(|all| all.flatten().any(is_backup));
+            if let Some(error) = fs::metadata(self.root.join(SCRATCH)).err().filter(|_| !is_copy())
+            {
+                return Err(failed(error));
+            }
         }
         Ok(found)
     }

@@ -3,8 +3,10 @@
 //!
 //! Invariant: every request ends within a time limit, and no error quotes a credential.
 
+mod address;
 mod directory;
 mod http;
+mod keys;
 mod s3;
 
 use std::{ops::Range, sync::Arc, thread, time::Duration};
@@ -34,6 +36,8 @@ enum Backend {
 
 struct Shared {
     backend: Backend,
+    /// `millrace.tier.read.only`. No request that writes leaves the process then.
+    is_read_only: bool,
     /// Reads of blocks have permits of their own, so that they cannot hold up a manifest.
     block_reads: Semaphore,
     others: Semaphore,
@@ -61,7 +65,12 @@ impl Store {
         let invalid = |why| Error::new(Kind::Invalid, format!("cannot use {}: {why}", config.url));
         let [block_reads, others] =
             [BUCKET_READS_AT_ONCE, BUCKET_WRITES_AT_ONCE].map(Semaphore::new);
-        let shared = Arc::new(Shared { backend: backend.map_err(invalid)?, block_reads, others });
+        let shared = Arc::new(Shared {
+            backend: backend.map_err(invalid)?,
+            is_read_only: config.is_read_only,
+            block_reads,
+            others,
+        });
         let failed = |error| Error::from_io("starting the bucket thread", &error);
         let mut builder = runtime::Builder::new_current_thread();
         builder.enable_all().thread_name("bucket-io").max_blocking_threads(BUCKET_BLOCKING_THREADS);
@@ -112,6 +121,10 @@ impl Store {
     }
 }
 
+fn read_only() -> BucketError {
+    BucketError::Failed("millrace.tier.read.only is true".to_owned())
+}
+
 /// Runs a call of the file system on a blocking thread.
 async fn blocking<T: Send + 'static>(
     directory: &Arc<Directory>,
@@ -136,6 +149,7 @@ impl Bucket for Store {
     fn put(&self, key: &str, bytes: Vec<u8>, condition: Condition) -> Pending<Version> {
         let key = key.to_owned();
         self.send(bytes.len(), false, async move |it| match &it.backend {
+            _ if it.is_read_only => Err(read_only()),
             Backend::S3(s3) => s3.put(&key, bytes, condition).await,
             Backend::Directory(it) => {
                 blocking(it, move |it| it.put(&key, &bytes, &condition)).await
@@ -163,6 +177,7 @@ impl Bucket for Store {
     fn delete(&self, key: &str) -> Pending<()> {
         let key = key.to_owned();
         self.send(0, false, async move |it| match &it.backend {
+            _ if it.is_read_only => Err(read_only()),
             Backend::S3(s3) => s3.delete(&key).await,
             Backend::Directory(it) => blocking(it, move |it| it.delete(&key)).await,
         })

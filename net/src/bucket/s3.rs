@@ -1,6 +1,13 @@
 //! An S3-compatible store, through the `object_store` library.
 
-use std::{ops::Range, time::Duration};
+use std::{
+    ops::Range,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use futures_util::TryStreamExt;
 use millrace_engine::{
@@ -12,15 +19,18 @@ use millrace_engine::{
     text::{HIDDEN, escape_controls},
 };
 use object_store::{
-    BackoffConfig, Error, GetOptions, GetResult, ObjectStore, ObjectStoreExt, PutMode, RetryConfig,
-    UpdateVersion,
-    aws::{AmazonS3, AmazonS3Builder},
+    BackoffConfig, Error, GetOptions, GetResult, ObjectStore, ObjectStoreExt, PutMode, PutPayload,
+    RetryConfig, UpdateVersion,
+    aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum},
     list::{PaginatedListOptions, PaginatedListStore},
     path::Path,
 };
 
-use super::{Outcome, http::Client};
-use crate::limits::{BUCKET_ERROR_CHARS_MAX, BUCKET_RESERVED_BYTES_MAX};
+use super::{Outcome, address::locate, http::Client, keys::KeyFile};
+use crate::limits::{
+    BUCKET_ERROR_CHARS_MAX, BUCKET_RESERVED_BYTES_MAX, BUCKET_THROTTLED_ATTEMPTS,
+    BUCKET_THROTTLED_PAUSE,
+};
 
 /// The callers repeat whole steps, so the library only covers a closed connection or a busy server.
 const RETRIES: RetryConfig = RetryConfig {
@@ -35,53 +45,70 @@ const RETRIES: RetryConfig = RetryConfig {
 
 pub(super) struct S3 {
     store: AmazonS3,
+    /// The same store with a checksum header on each upload, which Object Lock demands.
+    with_checksums: AmazonS3,
+    needs_checksums: AtomicBool,
+    /// Whether `If-Match` takes an ETag with its quotes, once a write has shown that.
+    takes_quotes: OnceLock<bool>,
     /// Empty, or a folder with its trailing `/`.
     prefix: String,
     secrets: Vec<String>,
 }
 
-/// The library panics at its first request if it cannot parse the address.
-fn check_address(config: &TierConfig, bucket: &str) -> Result<(), String> {
-    let (address, settings) = match &config.endpoint {
-        Some(endpoint) => (format!("{endpoint}/{bucket}"), "millrace.tier.endpoint"),
-        None => (
-            format!("https://{bucket}.s3.{}.amazonaws.com", config.region),
-            "millrace.tier.url and millrace.tier.region",
-        ),
+/// A client with the keys and the encryption of `config`.
+fn builder_of(config: &TierConfig) -> Result<AmazonS3Builder, String> {
+    let mut builder = match (&config.credentials_file, &config.keys) {
+        (Some(path), _) => AmazonS3Builder::new().with_credentials(Arc::new(KeyFile::open(path)?)),
+        (None, Some((id, secret))) => {
+            let builder =
+                AmazonS3Builder::new().with_access_key_id(id).with_secret_access_key(secret);
+            config.session_token.iter().fold(builder, |builder, token| builder.with_token(token))
+        }
+        (None, None) => AmazonS3Builder::from_env(),
     };
-    let is_valid = url::Url::parse(&address).is_ok() && address.parse::<hyper::Uri>().is_ok();
-    is_valid.then_some(()).ok_or_else(|| format!("{address} is not a URL; check {settings}"))
+    let encryption = [
+        ("aws_server_side_encryption", &config.encryption),
+        ("aws_sse_kms_key_id", &config.kms_key_id),
+    ];
+    for (name, value) in encryption.into_iter().filter_map(|(name, it)| Some((name, it.as_ref()?)))
+    {
+        let key: AmazonS3ConfigKey = name.parse().map_err(|error: Error| error.to_string())?;
+        builder = builder.with_config(key, value);
+    }
+    Ok(builder)
+}
+
+/// Repeats a request that was refused as too frequent. R2 takes one write per second and key.
+async fn patiently<T, F: Future<Output = object_store::Result<T>>>(
+    request: impl Fn() -> F,
+) -> object_store::Result<T> {
+    for _ in 1..BUCKET_THROTTLED_ATTEMPTS {
+        match request().await {
+            Err(error) if error.to_string().contains("429 Too Many Requests") => {}
+            outcome => return outcome,
+        }
+        tokio::time::sleep(BUCKET_THROTTLED_PAUSE).await;
+    }
+    request().await
 }
 
 impl S3 {
     pub(super) fn new(config: &TierConfig, bucket: &str, prefix: &str) -> Result<Self, String> {
-        check_address(config, bucket)?;
-        let mut builder = match &config.keys {
-            Some((id, secret)) => {
-                AmazonS3Builder::new().with_access_key_id(id).with_secret_access_key(secret)
-            }
-            None => AmazonS3Builder::from_env(),
-        };
-        builder = match &config.endpoint {
-            Some(endpoint) => builder.with_endpoint(endpoint).with_allow_http(true),
-            // Amazon's certificate does not cover a bucket with a dot in the host name.
-            None => builder.with_virtual_hosted_style_request(!bucket.contains('.')),
-        };
-        let store = builder
-            .with_bucket_name(bucket)
-            .with_region(&config.region)
+        let builder = locate(builder_of(config)?, config, bucket)?
             .with_retry(RETRIES)
             .with_disable_bulk_delete(true)
-            .with_http_connector(Client::new(config.truststore.as_deref())?)
-            .build();
+            .with_http_connector(Client::new(config.truststore.as_deref())?);
+        let store = builder.clone().build().map_err(|error| error.to_string())?;
+        let builder = builder.with_credentials(store.credentials().clone());
+        let with_checksums = builder.with_checksum_algorithm(Checksum::SHA256).build();
+        let keys = config.keys.iter().flat_map(|(id, secret)| [secret, id]);
         Ok(Self {
-            store: store.map_err(|error| error.to_string())?,
+            store,
+            with_checksums: with_checksums.map_err(|error| error.to_string())?,
+            needs_checksums: AtomicBool::new(false),
+            takes_quotes: OnceLock::new(),
             prefix: if prefix.is_empty() { String::new() } else { format!("{prefix}/") },
-            secrets: config
-                .keys
-                .iter()
-                .flat_map(|(id, secret)| [secret.clone(), id.clone()])
-                .collect(),
+            secrets: keys.chain(&config.session_token).cloned().collect(),
         })
     }
 
@@ -148,17 +175,50 @@ impl S3 {
         bytes: Vec<u8>,
         condition: Condition,
     ) -> Outcome<Version> {
-        let mode = match condition {
-            Condition::None => PutMode::Overwrite,
-            Condition::Absent => PutMode::Create,
-            Condition::Unchanged(version) => PutMode::Update(UpdateVersion {
-                e_tag: Some(version.tag().to_owned()),
-                version: None,
-            }),
-            _ => return Err(BucketError::Failed("the condition is not supported".to_owned())),
+        let (path, bytes) = (self.path(key)?, PutPayload::from(bytes));
+        match condition {
+            Condition::None => self.write(&path, &bytes, PutMode::Overwrite).await,
+            Condition::Absent => self.write(&path, &bytes, PutMode::Create).await,
+            Condition::Unchanged(version) => {
+                Box::pin(self.replace(&path, &bytes, version.tag())).await
+            }
+            _ => Err(BucketError::Failed("the condition is not supported".to_owned())),
+        }
+    }
+
+    /// Ceph compares `If-Match` with the ETag without its quotes. That shows as a conflict with an
+    /// object that has not changed.
+    async fn replace(&self, path: &Path, bytes: &PutPayload, tag: &str) -> Outcome<Version> {
+        let mode = |has_quotes: bool| {
+            let e_tag = Some(if has_quotes { tag } else { tag.trim_matches('"') }.to_owned());
+            PutMode::Update(UpdateVersion { e_tag, version: None })
         };
-        let written = self.store.put_opts(&self.path(key)?, bytes.into(), mode.into()).await;
-        Ok(Version::new(written.map_err(|error| self.failure(error))?.e_tag.unwrap_or_default()))
+        if let Some(has_quotes) = self.takes_quotes.get() {
+            return self.write(path, bytes, mode(*has_quotes)).await;
+        }
+        let (mut has_quotes, mut written) = (true, self.write(path, bytes, mode(true)).await);
+        if written == Err(BucketError::Conflict) {
+            let first_byte = GetOptions { range: Some((0..1).into()), ..GetOptions::default() };
+            let stored = self.store.get_opts(path, first_byte).await;
+            if stored.is_ok_and(|it| it.meta.e_tag.as_deref() == Some(tag)) {
+                (has_quotes, written) = (false, self.write(path, bytes, mode(false)).await);
+            }
+        }
+        written.inspect(|_| _ = self.takes_quotes.set(has_quotes))
+    }
+
+    async fn write(&self, path: &Path, bytes: &PutPayload, mode: PutMode) -> Outcome<Version> {
+        loop {
+            let has_checksum = self.needs_checksums.load(Ordering::Relaxed);
+            let store = if has_checksum { &self.with_checksums } else { &self.store };
+            match patiently(|| store.put_opts(path, bytes.clone(), mode.clone().into())).await {
+                Ok(written) => return Ok(Version::new(written.e_tag.unwrap_or_default())),
+                Err(error) if !has_checksum && error.to_string().contains("Content-MD5") => {
+                    self.needs_checksums.store(true, Ordering::Relaxed);
+                }
+                Err(error) => return Err(self.failure(error)),
+            }
+        }
     }
 
     pub(super) async fn list(&self, folder: &str, after: Option<String>) -> Outcome<Page> {
@@ -190,7 +250,8 @@ impl S3 {
     }
 
     pub(super) async fn delete(&self, key: &str) -> Outcome<()> {
-        match self.store.delete(&self.path(key)?).await.map_err(|error| self.failure(error)) {
+        let path = self.path(key)?;
+        match patiently(|| self.store.delete(&path)).await.map_err(|error| self.failure(error)) {
             Err(BucketError::Missing) => Ok(()),
             other => other,
         }
@@ -222,6 +283,15 @@ fn advice(error: &str) -> &'static str {
             "; check millrace.tier.secret.access.key and its config provider",
         ),
         ("AuthorizationHeaderMalformed", "; check millrace.tier.region"),
+        (
+            "ExpiredToken",
+            "; renew the keys, which millrace.tier.credentials.file allows at any time",
+        ),
+        (
+            "AccessDenied",
+            "; check the key's permissions, and whether millrace.tier.encryption is needed",
+        ),
+        ("413 ", "; raise the limit for request bodies of the store or its proxy to 64 MiB"),
         ("NoSuchBucket", "; create the bucket, or check millrace.tier.url"),
         ("invalid list response", "; check that millrace.tier.endpoint does not name the bucket"),
         ("UnknownIssuer", "; put its authority into millrace.tier.ssl.truststore.location"),

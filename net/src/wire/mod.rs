@@ -29,6 +29,7 @@ pub(crate) mod set_aside;
 pub(crate) mod share;
 #[doc(hidden)]
 pub mod testing;
+pub(crate) mod tier_status;
 pub mod typed;
 mod versions;
 

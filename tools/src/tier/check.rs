@@ -10,8 +10,9 @@ use crate::{cluster::counted, failure::Outcome, output::Output};
 
 /// Test a store before its first use
 ///
-/// It writes, reads, lists and deletes one small object, and lets three conditional writes race
-/// for it. A store with two winners can lose records. A pass does not prove that it never has two.
+/// It writes, reads, lists and deletes a small object and one of the size of a part, and lets three
+/// conditional writes race. A store with two winners can lose records. A pass does not prove that
+/// it never has two.
 #[derive(Debug, Args)]
 pub struct Check {
     #[command(flatten)]
@@ -30,6 +31,7 @@ impl Check {
             opened.wait(tier::backups(&opened.bucket))?;
         }
         opened.wait(tier::check(&*opened.bucket, self.races, RandomState::new().hash_one(0)))?;
+        opened.wait(tier::check_part(&*opened.bucket, RandomState::new().hash_one(0)))?;
         let mut output = Output::new();
         output.escaped_line(&format!(
             "{} passed: it stores, lists and deletes objects, serves ranges, and had no second \

@@ -1,17 +1,21 @@
 //! `millrace tier`: tests a store, checks a bucket, and restores a cluster from it.
 
+mod brokers;
 mod check;
+mod ownership;
+mod rebuild;
+mod report;
 mod restore;
 mod verify;
 
 use std::{
     path::PathBuf,
     rc::Rc,
-    time::{Duration, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use clap::{Args, Subcommand};
-use millrace_engine::io::bucket::Bucket;
+use millrace_engine::{config::TierAction, io::bucket::Bucket};
 use millrace_net::bucket::Store;
 
 use crate::{
@@ -24,6 +28,17 @@ pub enum Tier {
     Check(check::Check),
     Verify(verify::Verify),
     Restore(Box<restore::Restore>),
+    Rebuild(rebuild::Rebuild),
+    /// Make this cluster the owner of its bucket again
+    ///
+    /// It undoes a restore's take-over, and lets a cluster go on from an older copy of its disks.
+    /// Any other cluster is locked out of these topics, and the records that a restored cluster has
+    /// added to them are left out. No object with records is deleted.
+    TakeBack(Box<ownership::Ownership>),
+    /// Give up the records that are only in the old bucket, and begin with the brokers' present one
+    ///
+    /// The tiered topics upload their local logs into new folders. The old folders are kept.
+    BeginAnew(Box<ownership::Ownership>),
 }
 
 impl Tier {
@@ -32,6 +47,9 @@ impl Tier {
             Self::Check(command) => command.run(),
             Self::Verify(command) => command.run(),
             Self::Restore(command) => command.run(),
+            Self::Rebuild(command) => command.run(),
+            Self::TakeBack(command) => command.run(TierAction::TakeBack),
+            Self::BeginAnew(command) => command.run(TierAction::BeginAnew),
         }
     }
 }
@@ -53,6 +71,7 @@ struct BucketSettings {
 /// A store that a command has opened.
 struct Opened {
     url: String,
+    endpoint: Option<String>,
     store: Store,
     bucket: Rc<dyn Bucket>,
 }
@@ -66,7 +85,12 @@ impl BucketSettings {
             )
         })?;
         let store = Store::open(tier)?;
-        Ok(Opened { url: tier.url.clone(), bucket: Rc::new(store.clone()), store })
+        Ok(Opened {
+            url: tier.url.clone(),
+            endpoint: tier.endpoint.clone(),
+            bucket: Rc::new(store.clone()),
+            store,
+        })
     }
 }
 
@@ -76,6 +100,11 @@ impl Opened {
         let outcome = self.store.block_on(Box::pin(work));
         outcome.map_err(|error| Failure::line(format!("{}: {error}", self.url)))
     }
+}
+
+fn now_ms() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// A time in ms since the Unix epoch, in UTC.

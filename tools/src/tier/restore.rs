@@ -1,40 +1,39 @@
 //! `millrace tier restore`. The brokers do the work: this command checks the bucket and the
 //! cluster, reports what is lost, starts the restore and waits for it.
 
-use std::{
-    sync::Arc,
-    thread,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, thread};
 
 use clap::Args;
 use millrace_engine::{
-    config::TIER_RESTORE,
+    config::{TierAction, TierRequest},
     tier::{self, Backup, TopicSurvey},
     types::lean::LeanSort,
 };
 use millrace_net::client::{
-    admin::{Admin, AlterOp, OffsetSpec, Resource},
+    admin::{Admin, OffsetSpec, Resource},
     group::Partitions,
 };
 
-use super::{BucketSettings, Opened, time_text};
+use super::{
+    BucketSettings, Opened,
+    brokers::{self, setting},
+    now_ms,
+    report::{print_plan, topic_json},
+    time_text,
+};
 use crate::{
     bootstrap::Administration,
-    cluster::{counted, number},
+    cluster::counted,
     failure::{Failure, Outcome},
     json::Json,
     output::{Output, confirm},
-    table::{NOTHING, Table},
 };
-
-const POLL: Duration = Duration::from_millis(200);
-const REMINDER: Duration = Duration::from_secs(30);
 
 /// Fill an empty cluster from the bucket: topics, settings, ACLs, users and group offsets
 ///
-/// Start the new cluster with the old one's millrace.tier.* settings first. The restore locks the
-/// old cluster out of the bucket for good. The brokers go on with it if this command is stopped.
+/// Start the new cluster with the old one's millrace.tier.* settings first. Without --read-only,
+/// the restore locks the old cluster out of the bucket. The brokers go on with it if this command
+/// is stopped.
 #[derive(Debug, Args)]
 pub struct Restore {
     #[command(flatten)]
@@ -44,10 +43,25 @@ pub struct Restore {
     /// The ID of the backup, if several clusters have used the bucket
     #[arg(long, value_name = "ID")]
     from: Option<String>,
-    /// Give a topic up: its objects stay in the bucket, but no later restore can bring it back;
-    /// may be repeated
+    /// Only read the bucket, as a drill beside a running cluster; the brokers need
+    /// millrace.tier.read.only=true
+    #[arg(long, conflicts_with = "take_over")]
+    read_only: bool,
+    /// Take the bucket even from a running cluster; `millrace tier take-back` undoes that
+    #[arg(long)]
+    take_over: bool,
+    /// If objects are missing or corrupt, restore what can be read
+    #[arg(long)]
+    fall_back: bool,
+    /// Leave a topic out; --only can add it later; may be repeated
     #[arg(long, value_name = "TOPIC")]
     exclude: Vec<String>,
+    /// Add only this topic, to a cluster that need not be empty; may be repeated
+    #[arg(long, value_name = "TOPIC", conflicts_with = "exclude")]
+    only: Vec<String>,
+    /// Go on although the brokers name this bucket by another URL or endpoint
+    #[arg(long)]
+    same_bucket: bool,
     /// Go on if the cluster has fewer brokers than a topic had replicas
     #[arg(long)]
     allow_fewer_replicas: bool,
@@ -63,7 +77,7 @@ pub struct Restore {
 }
 
 impl Restore {
-    pub fn run(mut self) -> Outcome {
+    pub fn run(self) -> Outcome {
         if self.json && !self.yes && !self.dry_run {
             return Err(Failure::line(
                 "--json cannot ask for confirmation; add --yes or --dry-run",
@@ -71,53 +85,122 @@ impl Restore {
         }
         let opened = self.bucket.open()?;
         let mut admin = (!self.dry_run).then(|| self.administration.connect()).transpose()?;
-        let running = admin.as_mut().map(request_of).transpose()?.flatten();
-        if let Some(admin) = admin.as_mut().filter(|_| running.is_none()) {
-            check_empty(admin)?;
+        let running = admin.as_mut().map(brokers::running).transpose()?.flatten();
+        let mut request = self.request(running.as_ref())?;
+        if let Some(admin) = &mut admin {
+            if running.is_none() {
+                self.check_empty(admin)?;
+            }
+            self.check_settings(admin, &opened, &request)?;
         }
-        let excluded = running.iter().flat_map(|request| request.split(',').skip(1));
-        self.exclude.extend(excluded.map(str::to_owned));
-        self.exclude.lean_sort();
-        self.exclude.dedup();
-        let backup = self.choose(&opened, running.as_deref())?;
+        let backup = self.choose(&opened, running.as_ref().map(|it| it.backup.as_str()))?;
+        request.backup = backup.id();
         let mut topics = opened.wait(tier::survey(&opened.bucket, &backup))?;
-        topics.retain(|topic| !self.exclude.contains(&topic.name));
+        topics.retain(|topic| request.includes(&topic.name));
         if !self.json {
             print_plan(&backup, &topics)?;
         }
-        check_faults(&topics)?;
+        check_faults(&topics, request.falls_back)?;
         if let Some(admin) = &mut admin {
-            self.check_brokers(admin, &topics)?;
-            let request = backup.request(&self.exclude);
+            self.check_replicas(admin, &topics)?;
             if running.as_ref() != Some(&request) {
                 self.confirm()?;
-                let start = AlterOp::Set(TIER_RESTORE.to_owned(), request);
-                admin.alter_configs(&Resource::AllBrokers, &[start])?;
+                check_owner(admin, &opened, &backup, &request)?;
+                brokers::start(admin, &request)?;
             }
             self.wait(admin, &topics)?;
         }
         self.print_result(&backup, &topics)
     }
 
-    fn confirm(&self) -> Outcome {
-        let loss = if self.exclude.is_empty() { "" } else { " lose the excluded topics for good," };
-        match self.yes {
-            true => Ok(()),
-            false => {
-                confirm(&format!("Restore this,{loss} and lock the old cluster out of the bucket?"))
-            }
+    /// What the flags ask for, together with what the `running` restore does.
+    fn request(&self, running: Option<&TierRequest>) -> Outcome<TierRequest> {
+        let mut request = running.cloned().unwrap_or_default();
+        if !matches!(request.action, TierAction::Restore | TierAction::RestoreOnly)
+            || (request.action == TierAction::RestoreOnly && !self.exclude.is_empty())
+            || (running.is_some_and(|it| it.action == TierAction::Restore) && !self.only.is_empty())
+        {
+            return Err(Failure::line("another task of `millrace tier` is in progress"));
         }
+        if !self.only.is_empty() {
+            request.action = TierAction::RestoreOnly;
+        }
+        request.topics.extend(self.exclude.iter().chain(&self.only).cloned());
+        request.topics.lean_sort();
+        request.topics.dedup();
+        request.is_read_only |= self.read_only;
+        request.takes_over |= self.take_over;
+        request.falls_back |= self.fall_back;
+        Ok(request)
+    }
+
+    fn confirm(&self) -> Outcome {
+        match self.yes || self.read_only {
+            true => Ok(()),
+            false => confirm("Restore this, and lock the old cluster out of the bucket?"),
+        }
+    }
+
+    /// The brokers replace the internal topics that a client has created by looking for a group.
+    fn check_empty(&self, admin: &mut Admin) -> Outcome {
+        let is_in_the_way = |name: &&String| match self.only.is_empty() {
+            true => !is_coordinators(name),
+            false => self.only.contains(name),
+        };
+        let topics = admin.fresh_metadata(None)?.topics;
+        let Some(topic) = topics.keys().find(is_in_the_way) else { return Ok(()) };
+        Err(Failure::line(match self.only.is_empty() {
+            false => format!("--only {topic:?}: the cluster has a topic of that name"),
+            true => format!(
+                "a restore needs an empty cluster, but this one has the topic {topic:?}; if it is \
+                 the wrong cluster, change --bootstrap-server; if an earlier restore has created \
+                 the topic, that one goes on by itself; if a client has, stop it and delete \
+                 the topic"
+            ),
+        }))
+    }
+
+    /// The brokers must use the bucket that this command surveys. A copy has the same backups.
+    fn check_settings(&self, admin: &mut Admin, opened: &Opened, request: &TierRequest) -> Outcome {
+        let address = |url: &str, endpoint: Option<&str>| match endpoint {
+            Some(it) => format!("{} at {}", url.trim_end_matches('/'), it.trim_end_matches('/')),
+            None => url.trim_end_matches('/').to_owned(),
+        };
+        let own = address(&opened.url, opened.endpoint.as_deref());
+        for id in brokers::ids(admin)? {
+            let mut get =
+                |name| setting(admin, &Resource::Broker(id), &format!("millrace.tier.{name}"));
+            let url = get("url")?;
+            let url =
+                url.ok_or_else(|| Failure::line(format!("broker {id} has no millrace.tier.url")))?;
+            let used = address(&url, get("endpoint")?.as_deref());
+            let is_read_only = get("read.only")?.is_some_and(|it| it.eq_ignore_ascii_case("true"));
+            let problem = match (is_read_only, request.is_read_only) {
+                _ if used != own && !self.same_bucket => format!(
+                    "uses {used}, but this command reads {own}; give both the same settings, or \
+                     pass --same-bucket if these are two names of one bucket"
+                ),
+                (true, false) => "has millrace.tier.read.only=true; pass --read-only".to_owned(),
+                (false, true) => "needs millrace.tier.read.only=true for --read-only".to_owned(),
+                _ => continue,
+            };
+            let problem = millrace_engine::text::escape_controls(&problem);
+            return Err(Failure::line(format!("broker {id} {problem}")));
+        }
+        let has_words = request.to_string().contains(':');
+        if has_words { brokers::statuses(admin).map(drop) } else { Ok(()) }
     }
 
     /// The backup of `--from` or of the `running` restore, or else the only one that has topics.
     fn choose(&self, opened: &Opened, running: Option<&str>) -> Outcome<Backup> {
-        let wanted = self.from.as_deref().or(running.and_then(|it| it.split(',').next()));
+        let wanted = self.from.as_deref().or(running);
         let (mut found, mut faults) = (Vec::new(), Vec::new());
         for listed in opened.wait(tier::backups(&opened.bucket))? {
             listed.map_or_else(|error| faults.push(format!("; {error}")), |it| found.push(it));
         }
         let ids: Vec<_> = found.iter().map(Backup::id).collect();
-        found.retain(|it| wanted.map_or(it.topic_names().next().is_some(), |id| it.id() == id));
+        let has_topics = |it: &Backup| !it.topic_names().all(is_coordinators);
+        found.retain(|it| wanted.map_or(has_topics(it), |id| it.id() == id));
         let describe = |it: &Backup| {
             let topics = counted(it.topic_names().count(), "topic");
             format!(
@@ -150,21 +233,19 @@ impl Restore {
     }
 
     fn checked(&self, backup: Backup) -> Outcome<Backup> {
-        match self.exclude.iter().find(|name| !backup.topic_names().any(|it| it == *name)) {
-            Some(name) => {
-                Err(Failure::line(format!("--exclude {name:?}: the backup has no such topic")))
-            }
+        match self
+            .exclude
+            .iter()
+            .chain(&self.only)
+            .find(|name| !backup.topic_names().any(|it| it == *name))
+        {
+            Some(name) => Err(Failure::line(format!("the backup has no topic {name:?}"))),
             None => Ok(backup),
         }
     }
 
-    fn check_brokers(&self, admin: &mut Admin, topics: &[TopicSurvey]) -> Outcome {
-        let brokers = admin.fresh_metadata(Some(&[]))?.brokers;
-        for id in brokers.keys() {
-            if setting(admin, &Resource::Broker(*id), "millrace.tier.url")?.is_none() {
-                return Err(Failure::line(format!("broker {id} has no millrace.tier.url")));
-            }
-        }
+    fn check_replicas(&self, admin: &mut Admin, topics: &[TopicSurvey]) -> Outcome {
+        let brokers = brokers::ids(admin)?;
         // The controller adds the replicas of an internal topic as brokers join.
         let mut own = topics.iter().filter(|topic| !topic.name.starts_with("__"));
         match own.find(|it| it.replication_factor > brokers.len() && !self.allow_fewer_replicas) {
@@ -185,39 +266,26 @@ impl Restore {
             let name: Arc<str> = topic.name.as_str().into();
             (0..).zip(&topic.ends).map(move |(index, end)| ((name.clone(), index), *end))
         });
-        let (mut left, began): (Vec<_>, _) = (ends.collect(), Instant::now());
-        let mut reminder = REMINDER;
-        loop {
-            if request_of(admin)?.is_none() {
+        let mut left: Vec<_> = ends.collect();
+        brokers::wait(admin, self.administration.timeout_ms(), |admin| {
+            if brokers::running(admin)?.is_none() {
                 let partitions: Partitions = left.iter().map(|(id, _)| id.clone()).collect();
                 let found = admin.list_offsets_of(&partitions, OffsetSpec::Latest)?;
                 left.retain(
                     |(id, end)| !matches!(found.get(id), Some(Ok(it)) if it.offset >= *end),
                 );
                 if left.is_empty() {
-                    return Ok(());
+                    return Ok(None);
                 }
             }
-            let partitions = counted(left.len(), "partition");
             let first =
                 left.first().map(|((topic, index), _)| format!(", such as {topic}-{index}"));
-            let text = format!(
-                "the brokers have yet to restore {partitions}{}; their logs show any error",
+            Ok(Some(format!(
+                "restore {}{}",
+                counted(left.len(), "partition"),
                 first.unwrap_or_default()
-            );
-            if self
-                .administration
-                .timeout_ms()
-                .is_some_and(|ms| began.elapsed().as_millis() > ms.into())
-            {
-                return Err(Failure::line(text));
-            }
-            if began.elapsed() > reminder {
-                millrace_engine::notice!("millrace: {text}");
-                reminder += REMINDER;
-            }
-            thread::sleep(POLL);
-        }
+            )))
+        })
     }
 
     fn print_result(&self, backup: &Backup, topics: &[TopicSurvey]) -> Outcome {
@@ -227,95 +295,69 @@ impl Restore {
                 ("cluster_id", backup.cluster_id().into()),
                 ("metadata_time_ms", backup.written_ms().into()),
                 ("dry_run", self.dry_run.into()),
+                ("read_only", self.read_only.into()),
                 ("topics", topics.iter().map(topic_json).collect()),
             ])
             .print();
         }
         let mut output = Output::new();
-        if !self.dry_run {
-            output.line(&format!(
-                "Restored {}. Clients may connect now.",
-                counted(topics.len(), "topic")
-            ))?;
+        let unreadable = topics.iter().map(|it| it.unreadable_offsets).fold(0, u64::saturating_add);
+        let (count, how) =
+            (counted(topics.len(), "topic"), if self.read_only { " read-only" } else { "" });
+        match unreadable {
+            _ if self.dry_run => {}
+            0 => output.line(&format!("Restored {count}{how}. Clients may connect now."))?,
+            _ => output.line(&format!(
+                "Created {count}{how}, in which {unreadable} offsets cannot be read. Clients may \
+                 connect now, but consumers fail at those offsets."
+            ))?,
         }
         output.flush()
     }
 }
 
-fn setting(admin: &mut Admin, resource: &Resource, name: &str) -> Outcome<Option<String>> {
-    let entries = admin.describe_configs(resource, Some(&[name]))?;
-    Ok(entries
-        .into_iter()
-        .find(|it| it.name == name)
-        .and_then(|it| it.value)
-        .filter(|it| !it.is_empty()))
+/// Whether a client creates this topic just by looking for a coordinator.
+fn is_coordinators(topic: &str) -> bool {
+    matches!(topic, "__consumer_offsets" | "__transaction_state")
 }
 
-/// The restore that is in progress.
-fn request_of(admin: &mut Admin) -> Outcome<Option<String>> {
-    setting(admin, &Resource::AllBrokers, TIER_RESTORE)
+/// Refuses to take the bucket from a cluster that is running.
+fn check_owner(
+    admin: &mut Admin,
+    opened: &Opened,
+    backup: &Backup,
+    request: &TierRequest,
+) -> Outcome {
+    if request.is_read_only || request.takes_over {
+        return Ok(());
+    }
+    let own = brokers::statuses(admin).unwrap_or_default().into_iter().find_map(|it| it.backup);
+    let (own, pause) = (own.unwrap_or_default(), async |time| thread::sleep(time));
+    let topics = |name: &str| request.includes(name);
+    let found = tier::find_living_owner(&opened.bucket, backup, topics, (&own, now_ms()), pause);
+    let text = match opened.wait(found) {
+        Ok(None) => return Ok(()),
+        Ok(Some(sign)) => format!("the cluster that owns this backup is running: {sign}"),
+        Err(error) => format!("cannot ask whether the old cluster is running: {error}"),
+    };
+    Err(Failure::line(format!(
+        "{text}; for a drill, use --read-only; to lock that cluster out, stop it or pass \
+         --take-over"
+    )))
 }
 
-fn check_empty(admin: &mut Admin) -> Outcome {
-    admin.fresh_metadata(None)?.topics.keys().next().map_or(Ok(()), |topic| {
-        Err(Failure::line(format!(
-            "a restore needs an empty cluster, but this one has the topic {topic:?}; if it is the \
-             wrong cluster, change --bootstrap-server; if an earlier restore has created the \
-             topic, that one goes on by itself; if a client has, stop it and delete the topic"
-        )))
-    })
-}
-
-fn check_faults(topics: &[TopicSurvey]) -> Outcome {
-    let mut faults =
-        topics.iter().flat_map(|topic| topic.faults.iter().map(move |it| (&topic.name, it)));
+fn check_faults(topics: &[TopicSurvey], falls_back: bool) -> Outcome {
+    let refused = topics.iter().filter(|topic| !(falls_back && topic.can_fall_back));
+    let mut faults = refused.filter_map(|topic| Some((topic, topic.faults.first()?)));
     faults.next().map_or(Ok(()), |(topic, fault)| {
+        let remedy = match topic.can_fall_back {
+            true => "restore what can be read with --fall-back",
+            false => "run `millrace tier rebuild`",
+        };
         Err(Failure::line(format!(
-            "{fault}; put it back, or give the topic up for good with --exclude {topic}; `millrace \
-             tier verify` lists all faults"
+            "{fault}; put it back, or {remedy}, or leave the topic out with --exclude {}; \
+             `millrace tier verify` lists all faults",
+            topic.name
         )))
     })
-}
-
-fn topic_json(topic: &TopicSurvey) -> Json {
-    Json::Object(vec![
-        ("topic", topic.name.as_str().into()),
-        ("tiered", topic.is_tiered.into()),
-        ("end_offsets", topic.ends.iter().map(|end| Json::from(*end)).collect()),
-        ("offsets", number(topic.offsets)),
-        ("bytes", number(topic.bytes)),
-        ("lost_offsets_at_least", number(topic.lost_offsets)),
-        ("last_upload_ms", topic.last_upload_ms.map_or(Json::Null, Json::from)),
-    ])
-}
-
-fn print_plan(backup: &Backup, topics: &[TopicSurvey]) -> Outcome {
-    let (mut output, written) = (Output::new(), time_text(backup.written_ms()));
-    output.escaped_line(&format!(
-        "Backup {} of cluster {}, with the metadata of {written}:",
-        backup.id(),
-        backup.cluster_id()
-    ))?;
-    let columns = ["TOPIC", "PARTITIONS", "OFFSETS", "BYTES", "LOST-AT-LEAST", "LAST-UPLOAD"];
-    let mut table = Table::new(&columns.map(|name| (name, 0)));
-    for topic in topics {
-        let numbers = [topic.ends.len() as u64, topic.offsets, topic.bytes, topic.lost_offsets];
-        let never = if topic.is_tiered { NOTHING } else { "not tiered" };
-        let upload = topic.last_upload_ms.map_or(never.to_owned(), time_text);
-        table.row(
-            [topic.name.clone()]
-                .into_iter()
-                .chain(numbers.map(|it| it.to_string()))
-                .chain([upload])
-                .collect(),
-        );
-    }
-    table.print(&mut output)?;
-    let lost = topics.iter().map(|topic| topic.lost_offsets).fold(0, u64::saturating_add);
-    output.line(&format!("Offsets that are known to be lost: {lost}."))?;
-    output.line("Records after a partition's last upload are lost too, but cannot be counted.")?;
-    if topics.iter().any(|topic| !topic.is_tiered) {
-        output.line("A topic that is not tiered comes back empty.")?;
-    }
-    output.flush()
 }

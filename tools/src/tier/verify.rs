@@ -14,7 +14,8 @@ use crate::{
 /// Check that the bucket has every object that its manifests list
 ///
 /// It changes nothing, and the cluster may be running. The exit code is 1 if an object is missing
-/// or corrupt. Orphans, which the next leader deletes, and unknown folders are only listed.
+/// or corrupt, or a manifest is older than its objects. Orphans, which the next leader deletes,
+/// objects that are kept without a manifest, and unknown folders are only listed.
 #[derive(Debug, Args)]
 pub struct Verify {
     #[command(flatten)]
@@ -60,6 +61,7 @@ fn json(found: &Verification) -> Json {
         ("bytes", number(found.bytes)),
         ("faults", list(&found.faults)),
         ("orphans", list(&found.orphans)),
+        ("unexplained", list(&found.unexplained)),
         ("pending_objects", number(found.pending_objects)),
         ("deleted_folders", list(&found.deleted_folders)),
         ("unknown_folders", list(&found.unknown_folders)),
@@ -71,6 +73,7 @@ fn print(found: &Verification) -> Outcome {
     for (label, lines) in [
         ("Fault", &found.faults),
         ("Orphan", &found.orphans),
+        ("Kept", &found.unexplained),
         ("Being deleted", &found.deleted_folders),
         ("Unknown folder", &found.unknown_folders),
     ] {

@@ -5,7 +5,11 @@ use std::sync::Arc;
 use super::{Image, Topic};
 use crate::{
     config::{NodeStates, Overrides, TIER_RESTORE, TierSettings, TopicConfig},
-    meta::records::{backup::BackupRecords, levels::TIER_LEVEL, record::MetaRecord},
+    meta::records::{
+        backup::BackupRecords,
+        levels::{TIER_LEVEL, TIER_PAGE_LEVEL},
+        record::MetaRecord,
+    },
     sorted::Sorted,
     types::{Tier, TierId, TierState, TopicId, TopicPartition},
 };
@@ -48,6 +52,16 @@ impl Image {
     /// Whether every node understands tiers.
     pub(crate) fn supports_tiers(&self) -> bool {
         !self.is_replicated() || self.protocol_level >= TIER_LEVEL
+    }
+
+    /// Whether no node can go back to a release that cannot read the pages of a manifest.
+    pub(crate) fn supports_tier_pages(&self) -> bool {
+        self.protocol_level >= TIER_PAGE_LEVEL
+    }
+
+    /// The generation of the metadata backup, which rises before each change of that backup.
+    pub(crate) fn tier_generation(&self) -> u32 {
+        self.root_tier().map_or(0, |root| root.ready)
     }
 
     /// All tiers, also those that wait for deletion.

@@ -10,7 +10,7 @@ use crate::{
         image::{state::State, tiers::deletion_settings},
         records::{backup::BackupRecords, record::MetaRecord},
     },
-    types::{LeaderEpoch, Tier, TierState, TopicId},
+    types::{LeaderEpoch, Tier, TierId, TierState, TopicId},
 };
 
 /// A topic as the backup has it.
@@ -34,6 +34,8 @@ pub(crate) struct Saved {
     pub(crate) topics: Vec<SavedTopic>,
     /// The tiers that waited for deletion.
     pub(crate) deleted: Vec<Tier>,
+    /// The generation of the root tier.
+    pub(crate) generation: u32,
     /// ACLs, credentials, quotas, settings, features and producer IDs.
     pub(crate) others: Vec<MetaRecord>,
 }
@@ -67,11 +69,12 @@ impl Saved {
             }
         }
         saved.topics.iter_mut().for_each(|topic| topic.tier = live.remove(&topic.id));
+        saved.generation = live.get(&TopicId::NONE).map_or(0, |root| root.ready);
         Some(saved)
     }
 }
 
-/// One step of a restore.
+/// One step of a restore, or of another task of `millrace tier`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum RestoreStep {
     /// One of [`Saved::others`].
@@ -80,8 +83,12 @@ pub(crate) enum RestoreStep {
     Topic(SavedTopic),
     /// Takes over the deletion of a folder.
     Deleted(Tier),
-    /// Ends the restore, and has this root tier of the old cluster deleted.
-    Finish(Tier),
+    /// Removes an internal topic that a client has created in the empty cluster.
+    Remove(TopicId),
+    /// Forgets a tier, and leaves its objects in the bucket.
+    Forget(TierId),
+    /// Ends the task.
+    Finish,
 }
 
 impl State {
@@ -102,11 +109,20 @@ impl State {
             RestoreStep::Record(record) => Vec::from_iter(self.plan_restored_record(record)),
             RestoreStep::Topic(topic) => self.plan_restored_topic(topic)?,
             RestoreStep::Deleted(tier) => Vec::from_iter(deleted(tier)),
-            RestoreStep::Finish(root) => {
+            RestoreStep::Remove(id) => {
+                let topic = self.image().topic_by_id(*id);
+                assert!(topic.is_none_or(|it| it.is_coordinators()), "no user's topic is removed");
+                Vec::from_iter(topic.map(|_| MetaRecord::TopicRemoved(*id)))
+            }
+            RestoreStep::Forget(id) => {
+                let gone = |tier| Tier { state: TierState::Gone, ..Tier::clone(tier) };
+                let known = self.image().tier_by_id(*id).map(|tier| gone(&**tier));
+                Vec::from_iter(known.map(MetaRecord::TierChanged))
+            }
+            RestoreStep::Finish => {
                 let mut overrides = self.cluster_settings();
                 assert!(overrides.remove(TIER_RESTORE).is_some(), "a restore is in progress");
-                let ended = MetaRecord::BrokerConfigChanged { node: None, overrides };
-                deleted(root).into_iter().chain([ended]).collect()
+                vec![MetaRecord::BrokerConfigChanged { node: None, overrides }]
             }
         })
     }

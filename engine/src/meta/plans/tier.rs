@@ -8,7 +8,7 @@ use super::{
     restore::RestoreStep,
 };
 use crate::{
-    config::{Overrides, TIER_RESTORE, TierSettings, TopicConfig},
+    config::{Overrides, TIER_RESTORE, TierAction, TierRequest, TierSettings, TopicConfig},
     meta::{
         image::{Image, Topic, state::State},
         records::{levels::TIER_LEVEL, name::CLUSTER_METADATA, record::MetaRecord},
@@ -21,7 +21,7 @@ use crate::{
 pub(crate) enum TierChange {
     /// Gives a topic a tier, or the cluster its root tier for [`TopicId::NONE`].
     Begin { topic: TopicId, is_backup: bool },
-    /// The partitions below this index have their manifests.
+    /// The partitions below this index have their manifests, or the root has this generation.
     Ready(TierId, u32),
     /// The deletion of a tier has reached this state.
     Advance(TierId, TierState),
@@ -74,6 +74,7 @@ impl State {
                 topic.map(|it| Tier::new(new_id, it.id, it.name.clone(), is_backup))
             }
             TierChange::Ready(id, ready) => {
+                assert!(ready > 0, "a topic has a partition, and generations count from 1");
                 let tier = known(id).filter(|it| it.state == TierState::Live && it.ready < ready);
                 tier.map(|tier| Tier { ready, ..tier })
             }
@@ -123,11 +124,13 @@ impl State {
                 return Err(Refusal::InvalidRequest(mode_refusal(&topic.name)));
             }
         }
-        if before.restore_request().is_some() || after.restore_request().is_none() {
+        let value = after.restore_request().filter(|_| before.restore_request().is_none());
+        let Some(value) = value else { return Ok(()) };
+        check_level(before)?;
+        if TierRequest::parse(value).is_some_and(|it| it.action != TierAction::Restore) {
             return Ok(());
         }
-        check_level(before)?;
-        before.topics().next().map_or(Ok(()), |topic| {
+        before.topics().find(|topic| !topic.is_coordinators()).map_or(Ok(()), |topic| {
             Err(Refusal::InvalidRequest(format!(
                 "{TIER_RESTORE} needs an empty cluster, but this one has the topic {}.",
                 topic.name
@@ -137,6 +140,11 @@ impl State {
 }
 
 impl Topic {
+    /// Whether it is one of the topics that a client creates by looking for a coordinator.
+    pub(crate) fn is_coordinators(&self) -> bool {
+        matches!(&*self.name, "__consumer_offsets" | "__transaction_state")
+    }
+
     /// `Some` if it is to have a tier, with whether that is a backup.
     pub(crate) fn is_to_be_tiered(&self) -> Option<bool> {
         let holds_offsets = &*self.name == "__consumer_offsets";

@@ -26,3 +26,6 @@ pub(in crate::meta) const CLIENT_METRICS_LEVEL: u16 = 6;
 
 /// The protocol level that added the tier record.
 pub(in crate::meta) const TIER_LEVEL: u16 = 7;
+
+/// The protocol level that added pages to the manifests in a bucket.
+pub(in crate::meta) const TIER_PAGE_LEVEL: u16 = 8;

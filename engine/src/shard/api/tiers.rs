@@ -6,11 +6,12 @@ use crate::{
     io::Env,
     shard::{
         Shard,
-        partition::Partition,
+        partition::{Partition, remote::shared::Access},
+        requests::Request,
         tiering::{self, Host, Tiering},
         values::tier::{TierActivity, TierSample},
     },
-    types::Offset,
+    types::{Offset, ShardId, TierProblem, TierStatus},
 };
 
 impl<E: Env> Shard<E> {
@@ -26,6 +27,31 @@ impl<E: Env> Shard<E> {
         self.inner.partitions.remote().activity()
     }
 
+    /// What this broker knows about its bucket. It asks all shards.
+    pub async fn tier_status(&self) -> TierStatus {
+        let (image, mut problems, mut failing) = (self.image(), Vec::new(), Vec::new());
+        for shard in (0..self.count()).map(ShardId) {
+            let (own, partitions) = self.ask(shard, Problems).await.unwrap_or_default();
+            problems.extend(own);
+            failing.extend(partitions);
+        }
+        if let Some((name, error)) = failing.iter().min() {
+            let others = match failing.len() - 1 {
+                0 => String::new(),
+                count => format!(" and {count} more"),
+            };
+            problems.push((TierProblem::PartitionsFailing, format!("{name}{others}: {error}")));
+        }
+        if image.config().tier().is_none() && image.topics().any(|topic| image.is_tiered(topic)) {
+            problems.push((TierProblem::NotSet, "it has no millrace.tier.url".to_owned()));
+        }
+        TierStatus {
+            backup: image.root_tier().map(|root| root.id.to_string()),
+            may_write: self.inner.partitions.remote().writer().is_some(),
+            problems: problems.into_iter().map(|(it, text)| (it.name().to_owned(), text)).collect(),
+        }
+    }
+
     /// Samples the tiered partitions that this shard leads. Other tasks run in between.
     pub async fn sample_tiers(&self) -> Vec<TierSample> {
         tiering::samples(&self.inner.context, &self.inner.partitions).await
@@ -35,6 +61,13 @@ impl<E: Env> Shard<E> {
 impl<E: Env> Host<E> for Shard<E> {
     fn is_sick(&self) -> bool {
         self.is_sick()
+    }
+
+    fn announce(&self, access: Access) {
+        for to in (0..self.count()).map(ShardId) {
+            let shard = self.clone();
+            self.env().spawn(async move { _ = shard.ask(to, Announcement(access)).await });
+        }
     }
 
     fn restart_follower(&self, partition: &Partition<E>, start: Offset) {
@@ -47,5 +80,33 @@ impl<E: Env> Host<E> for Shard<E> {
 
     fn serve(&self, partition: &Rc<Partition<E>>) {
         self.serve_reconciled(partition);
+    }
+}
+
+struct Announcement(Access);
+
+impl<E: Env> Request<E> for Announcement {
+    type Response = ();
+
+    fn serve(self, shard: Shard<E>) -> impl Future<Output = ()> + 'static {
+        let table = &shard.inner.partitions;
+        // The first shard has decided it, and may have gone on since.
+        if shard.id() != ShardId(0) {
+            table.remote().set_access(self.0);
+        }
+        table.all().iter().filter_map(|it| it.tier().remote()).for_each(|remote| remote.wake());
+        std::future::ready(())
+    }
+}
+
+/// Asks for the problems of the broker's tasks, and for those of partitions.
+struct Problems;
+
+impl<E: Env> Request<E> for Problems {
+    type Response = (Vec<(TierProblem, String)>, Vec<(String, String)>);
+
+    async fn serve(self, shard: Shard<E>) -> Self::Response {
+        let table = &shard.inner.partitions;
+        (table.remote().problems(), tiering::failing(&shard.inner.context, table))
     }
 }

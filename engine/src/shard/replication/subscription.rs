@@ -185,7 +185,9 @@ impl<E: Env> Subscription<E> {
                 if self.partition().is_some() {
                     log.set_commit_limit(Offset(high_watermark));
                     self.leader_start.set(Offset(log_start));
-                    self.adopt_start(shard, &partition);
+                    if partition.tier().gate().may_adopt(Offset(log_start)) {
+                        self.adopt_start(shard, &partition);
+                    }
                 }
                 if is_planted(AnyBug::FollowOldLeader) {
                     self.request_turn();
@@ -248,6 +250,9 @@ impl<E: Env> Subscription<E> {
         let offsets = partition.log().offsets();
         let start = self.leader_start.get().min(offsets.high_watermark());
         if start <= offsets.log_start() || self.stored_start.get().is_some() {
+            return;
+        }
+        if !partition.tier().gate().may_adopt(self.leader_start.get()) {
             return;
         }
         self.stored_start.set(Some(offsets.log_start()));

@@ -1,7 +1,7 @@
 //! One term of a leader: its manifest, and the objects that it still has to delete.
 //!
-//! After any error the claim must be dropped, because a failed write may take effect (rule 3). The
-//! next claim's sweep then deletes whatever this one has left.
+//! After a failed upload the claim must be dropped, because a failed write may take effect
+//! (rule 3). The next claim's sweep deletes whatever this one has left. A deletion can be repeated.
 
 use std::rc::Rc;
 
@@ -9,7 +9,7 @@ use super::worker::Worker;
 use crate::{
     error::Result,
     io::{Env, bucket::Version},
-    limits::TIER_LATE_SWEEP_INTERVALS,
+    limits::{TIER_DROPPED_MAX, TIER_LATE_SWEEP_INTERVALS},
     shard::partition::{Partition, remote::Remote},
     tier::{Claimed, Folder, Manifest, Name, RangeId},
 };
@@ -84,12 +84,33 @@ impl Claim {
         let (mut next, log) = (Manifest::clone(&self.manifest), partition.log());
         change(&mut next);
         assert!(next.end() >= self.manifest.end(), "the end never moves back (rule 2)");
+        assert!(next.start() >= self.manifest.start(), "deleted records never come back");
+        assert_eq!(next.writer(), self.manifest.writer(), "a change stays in its term");
         next.stamp(log.offsets().high_watermark(), log.guarded_wall_ms());
         self.version = self.folder.write(&next, self.version.clone()).await?;
         self.dropped.extend(self.manifest.dropped_by(&next));
         self.manifest = Rc::new(next);
+        self.remote.set_uploaded_end(self.manifest.end());
         self.publish(partition);
         Ok(())
+    }
+
+    /// Takes the ranges of the oldest page back into the manifest once retention has reached it, or
+    /// moves ranges into a new page. Returns whether it did either.
+    pub(super) async fn turn_page<E: Env>(
+        &mut self,
+        worker: &Worker<E>,
+        partition: &Partition<E>,
+    ) -> Result<bool> {
+        assert!(!self.remote.tier().is_backup, "a backup is uploaded again instead");
+        let entries = match self.manifest.ranges().first().filter(|first| first.is_page) {
+            Some(entry) => self.folder.page(&self.manifest, entry).await?.ranges().to_vec(),
+            None => match worker.due_page(&self.manifest) {
+                Some(page) => vec![self.folder.put_page(&page).await?],
+                None => return Ok(false),
+            },
+        };
+        self.commit(partition, |manifest| manifest.replace(&entries)).await.map(|()| true)
     }
 
     /// Deletes some dropped objects and orphans (rule 4). Returns whether more are left.
@@ -98,9 +119,13 @@ impl Claim {
         if self.sweep.is_none() && self.late_sweep_ns.take_if(|ns| *ns <= now_ns).is_some() {
             self.sweep = Some(None);
         }
-        let dropped = self.dropped.split_off(self.dropped.len().saturating_sub(DELETIONS_PER_STEP));
+        let kept = self.dropped.len().saturating_sub(DELETIONS_PER_STEP);
+        let dropped = self.dropped[kept..].to_vec();
         assert!(!dropped.iter().any(|name| self.manifest.lists(*name)), "they were dropped");
-        self.folder.delete(dropped).await?;
+        // What is forgotten here is left to the next term's sweep.
+        let deleted = self.folder.delete(dropped).await;
+        deleted.inspect_err(|_| self.dropped.truncate(TIER_DROPPED_MAX))?;
+        self.dropped.truncate(kept);
         if let Some(after) = &self.sweep {
             let _permit = worker.claim_permit().await;
             self.sweep = self.folder.sweep(&self.manifest, after.as_deref()).await?.map(Some);

@@ -1,49 +1,61 @@
-//! The task of a tiered partition's leader. It alone writes the manifest, one step at a time.
+//! The task of a tiered partition's leader. It writes the manifest, one step at a time.
 
-use std::{rc::Rc, time::Duration};
+use std::{cell::Cell, rc::Rc, time::Duration};
 
 use super::{
+    agreement,
     claim::Claim,
     reconcile::{self, Reconciler},
-    upload::Uploader,
+    upload::{Uploader, state_or_empty},
     worker::Worker,
 };
 use crate::{
     error::{Error, Kind, Result},
-    io::{Env, race},
-    limits::TIER_EMPTY_LOG_WAIT,
+    io::{Env, bucket::Version, race},
+    planted::{AnyBug, is_planted},
     shard::partition::{
         Partition,
-        remote::{Remote, Standing},
+        remote::{Remote, Standing, shared::Access},
     },
-    tier::{Folder, Manifest},
-    types::{Offset, TierState, TopicPartition},
+    tier::{Claimed, Folder, Manifest, RangeId},
+    types::{Offset, TierId, TierState, TopicPartition},
 };
 
 /// Runs while this replica leads in the epoch of `remote`.
 pub(super) async fn run<E: Env>(worker: Rc<Worker<E>>, id: TopicPartition, remote: Rc<Remote>) {
     let folder = Folder::new(worker.bucket(), remote.tier(), id.partition);
-    let mut leader = Leader {
+    let mut leader = Box::new(Leader {
         worker,
         id,
         remote,
         folder,
-        term: None,
+        claim: None,
+        uploader: Uploader::default(),
         failures: 0,
+        failed_cleaning: None,
         has_leftovers: false,
-        has_mismatch: false,
-        unchecked_start: None,
-    };
+        mismatch: None,
+        download: Cell::new(None),
+    });
+    if let Some(gated) = leader.partition().filter(|it| it.tier().gate().is_closed()) {
+        let is_trusted = is_planted(AnyBug::ServeUncheckedLog) && !gated.is_replicated();
+        if (is_trusted || Box::pin(agreement::is_noted(&leader.worker, &gated)).await)
+            && leader.partition().is_some()
+        {
+            leader.worker.host().serve(&gated);
+        }
+    }
     while let Some(partition) = leader.partition() {
         let pause = leader.turn(&partition).await;
         drop(partition);
         match leader.failures {
-            0 if pause.is_zero() => leader.worker.env().yield_now().await,
+            _ if pause.is_zero() => leader.worker.env().yield_now().await,
             0 => drop(race(leader.remote.work(), leader.worker.env().sleep(pause)).await),
             _ => leader.worker.env().sleep(pause).await,
         }
     }
     leader.remote.set_standing(Standing::Unclaimed);
+    leader.remote.set_problem(None);
     leader.remote.end_task();
     // A single node's log does not wait for a tier that has been deleted.
     let held = leader.worker.table().find(id).filter(|it| it.tier().gate().is_closed());
@@ -55,20 +67,32 @@ pub(super) async fn run<E: Env>(worker: Rc<Worker<E>>, id: TopicPartition, remot
     }
 }
 
+/// What a step has come to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Step {
+    /// It has claimed the manifest, which does not show that uploads work again.
+    Claimed,
+    /// There is more to do at once.
+    Busy,
+    Idle,
+}
+
 struct Leader<E: Env> {
     worker: Rc<Worker<E>>,
     id: TopicPartition,
     remote: Rc<Remote>,
     folder: Folder,
-    term: Option<Box<(Claim, Uploader)>>,
-    /// The failed steps since the last one that has succeeded.
+    claim: Option<Claim>,
+    uploader: Uploader,
+    /// The failed steps since the last one that has done its work.
     failures: u32,
+    /// The deletions that have failed in a row, when to try again, and the last error.
+    failed_cleaning: Option<(u32, u64, Error)>,
     /// Whether a term has failed, and no later one has begun that would sweep its objects.
     has_leftovers: bool,
-    /// Whether the log differs from the bucket although no unclean election explains it.
-    has_mismatch: bool,
-    /// Where an empty log has begun to take writes before it could look at the manifest.
-    unchecked_start: Option<Offset>,
+    /// The manifest that the log differs from. New records can hide that, so it is remembered.
+    mismatch: Option<Version>,
+    download: Cell<Option<RangeId>>,
 }
 
 impl<E: Env> Leader<E> {
@@ -81,21 +105,30 @@ impl<E: Env> Leader<E> {
     /// Takes one step, and returns the pause before the next.
     async fn turn(&mut self, partition: &Rc<Partition<E>>) -> Duration {
         let error = match Box::pin(self.step(partition)).await {
-            Ok(has_more) => {
+            Ok(Step::Claimed) => return Duration::ZERO,
+            Ok(step) => {
                 self.failures = 0;
-                return if has_more { Duration::ZERO } else { self.worker.interval() };
+                let cleaning = self.failed_cleaning.as_ref().filter(|it| it.0 > 1);
+                self.remote.set_problem(cleaning.map(|it| it.2.clone()));
+                return if step == Step::Busy { Duration::ZERO } else { self.worker.interval() };
             }
             Err(error) => error,
         };
-        self.has_leftovers |= self.term.take().is_some();
+        self.has_leftovers |= self.claim.take().is_some();
         self.failures = self.failures.saturating_add(1);
         self.remote.set_standing(Standing::Failing);
+        // An outage takes nothing out of the bucket, so local retention goes on.
+        if error.kind() != Kind::Retry {
+            self.remote.set_uploaded_end(Offset(0));
+        }
         // A leader that has just been replaced fails too, and has nothing to report.
-        if self.partition().is_some() && (self.failures > 1 || error.kind() == Kind::Corrupt) {
+        let is_certain = matches!(error.kind(), Kind::Corrupt | Kind::Invalid);
+        if self.partition().is_some() && (self.failures > 1 || is_certain) {
             let name = self.worker.name_of(self.id);
             let doing =
                 if partition.tier().gate().is_closed() { "start from" } else { "upload to" };
             self.worker.report(format_args!("{doing} the bucket for {name}"), &error);
+            self.remote.set_problem(Some(error.clone()));
         }
         if self.has_leftovers && error.kind() == Kind::Fenced {
             self.has_leftovers = Box::pin(self.delete_leftovers()).await.is_err();
@@ -103,125 +136,270 @@ impl<E: Env> Leader<E> {
         self.worker.backoff(self.failures)
     }
 
-    /// Returns whether there is more to do at once.
-    async fn step(&mut self, partition: &Rc<Partition<E>>) -> Result<bool> {
-        if self.remote.standing() != Standing::Claimed {
-            self.term = None;
-            let Some(claim) = Box::pin(self.begin_term(partition)).await? else { return Ok(false) };
-            (self.term, self.has_leftovers) = (Some(Box::new((claim, Uploader::default()))), false);
+    async fn step(&mut self, partition: &Rc<Partition<E>>) -> Result<Step> {
+        let Some(owner) = self.worker.shared().writer() else {
+            return Box::pin(self.only_read(partition)).await.map(|()| Step::Idle);
+        };
+        let is_own = |claim: &Claim| claim.manifest().writer().owner == owner;
+        if self.remote.standing() != Standing::Claimed || !self.claim.as_ref().is_some_and(is_own) {
+            self.claim = None;
+            let Some(claim) = Box::pin(self.begin_term(partition, owner)).await? else {
+                return Ok(Step::Idle);
+            };
+            self.remote.set_uploaded_end(claim.manifest().end());
+            (self.claim, self.has_leftovers) = (Some(claim), false);
+            self.uploader.begin_term();
             self.remote.set_standing(Standing::Claimed);
-            return Ok(true);
+            return Ok(Step::Claimed);
         }
-        let (claim, uploader) = &mut **self.term.as_mut().expect("a claimed manifest has a term");
-        let Some(settings) = partition.tier().retention().settings().filter(|_| partition.leads())
-        else {
-            return Ok(false);
-        };
-        let (manifest, is_backup) = (claim.manifest().clone(), self.remote.tier().is_backup);
-        let local = partition.log().offsets().log_start();
-        let wanted = self.remote.wanted_start().min(partition.log().offsets().high_watermark());
-        let start = match is_backup {
-            true => local,
-            false => partition
-                .tier()
-                .retention()
-                .retained_start(&manifest, settings.retention)
-                .max(wanted),
-        };
-        let start = if manifest.ranges().is_empty() { start.max(local) } else { start };
-        let has_changed = if start > manifest.start() {
-            // A power cut must not leave the log's end before the manifest's.
-            if start > manifest.end().max(local) && !partition.log().make_durable(start).await {
-                return Err(Error::new(Kind::Retry, "its log has failed"));
-            }
-            claim.commit(partition, |manifest| manifest.start_at(start)).await.map(|()| true)?
-        } else if local > manifest.end() {
-            self.skip_lost(partition, local).await.map(|()| true)?
-        } else {
-            uploader.step(&self.worker, partition, claim, &settings).await?
-        };
-        let (claim, _) = &mut **self.term.as_mut().expect("the term goes on");
-        delete_locally(partition, claim.manifest(), has_changed && !is_backup).await;
-        Ok(claim.clean(&self.worker).await? || has_changed)
+        if !partition.leads() {
+            return Ok(Step::Idle);
+        }
+        let has_changed = Box::pin(self.change_manifest(partition)).await?;
+        let manifest = self.claim.as_ref().expect("the term goes on").manifest().clone();
+        delete_locally(partition, &manifest, has_changed && !self.remote.tier().is_backup).await;
+        Box::pin(agreement::note(&self.worker, partition)).await;
+        let has_more = Box::pin(self.clean()).await;
+        Ok(if has_more || has_changed { Step::Busy } else { Step::Idle })
     }
 
-    /// Notes that the offsets from the manifest's end to `local` are lost. Replicas can start at
-    /// different offsets when tiering is turned on, and the leader can change before it is done.
-    async fn skip_lost(&mut self, partition: &Partition<E>, local: Offset) -> Result<()> {
-        let (claim, _) = &mut **self.term.as_mut().expect("a step has a term");
-        let (id, end) = (claim.new_range_id(), claim.manifest().end());
-        if !claim.manifest().has_room() {
-            return Err(Error::new(Kind::Retry, "its manifest is full"));
+    /// Applies retention or uploads. Returns whether there was anything to do.
+    async fn change_manifest(&mut self, partition: &Partition<E>) -> Result<bool> {
+        let manifest = self.claim.as_ref().expect("a step has a term").manifest().clone();
+        assert!(!self.worker.is_read_only(), "a drill claims nothing");
+        self.check_gap(partition, &manifest, false)?;
+        let (claim, is_backup) =
+            (self.claim.as_mut().expect("the term goes on"), self.remote.tier().is_backup);
+        let Some(settings) = partition.tier().retention().settings() else { return Ok(false) };
+        if !is_backup && Box::pin(claim.turn_page(&self.worker, partition)).await? {
+            return Ok(true);
         }
-        let now_ms = partition.log().guarded_wall_ms();
-        claim.commit(partition, |manifest| manifest.skip_lost(id, local, now_ms)).await?;
-        let (name, last) = (self.worker.name_of(self.id), local.plus(-1));
-        let error = Error::new(Kind::Corrupt, "this replica does not have them, so they are lost");
-        self.worker.report(format_args!("upload the offsets {end} to {last} of {name}"), &error);
-        Ok(())
+        let offsets = partition.log().offsets();
+        let (local, wanted) = (offsets.log_start(), self.remote.wanted_start());
+        let retained =
+            || partition.tier().retention().retained_start(&manifest, settings.retention);
+        let start = match is_backup || local > manifest.end() {
+            true => local,
+            false => retained().max(wanted.min(offsets.high_watermark())),
+        };
+        let start = start.min(manifest.first_page().map_or(start, |page| page.base));
+        if start <= manifest.start() {
+            return self.uploader.step(&self.worker, partition, claim, &settings).await;
+        }
+        // A power cut must not leave the log's end before the manifest's.
+        if start > manifest.end().max(local) && !partition.log().make_durable(start).await {
+            return Err(Error::new(Kind::Retry, "its log has failed"));
+        }
+        claim.commit(partition, |manifest| manifest.start_at(start)).await.map(|()| true)
+    }
+
+    /// Deletes some objects, and returns whether more are left. A store that refuses that does not
+    /// hold up the uploads.
+    async fn clean(&mut self) -> bool {
+        let (worker, now_ns) = (&self.worker, self.worker.env().monotonic_ns());
+        if self.failed_cleaning.as_ref().is_some_and(|(_, due_ns, _)| *due_ns > now_ns) {
+            return false;
+        }
+        let failures = self.failed_cleaning.take().map_or(1, |it| it.0.saturating_add(1));
+        let cleaned = self.claim.as_mut().expect("a step has a term").clean(worker).await;
+        cleaned.unwrap_or_else(|error| {
+            if failures > 1 {
+                let name = worker.name_of(self.id);
+                worker.report(format_args!("delete objects of {name} from the bucket"), &error);
+            }
+            let pause_ns = u64::try_from(worker.backoff(failures).as_nanos()).expect("seconds");
+            self.failed_cleaning = Some((failures, now_ns + pause_ns, error));
+            false
+        })
+    }
+
+    /// Fails if offsets lie between the bucket and the log (rule 7). Only a manifest that has never
+    /// had a record may start later.
+    fn check_gap(
+        &self,
+        partition: &Partition<E>,
+        manifest: &Manifest,
+        has_upload: bool,
+    ) -> Result<()> {
+        let (end, local) = (manifest.end(), partition.log().offsets().log_start());
+        let is_used = has_upload || !manifest.ranges().is_empty();
+        if local <= end
+            || !is_used
+            || self.remote.tier().is_backup
+            || is_planted(AnyBug::TrustOlderManifest)
+        {
+            return Ok(());
+        }
+        let text = format!(
+            "its manifest ends at offset {end}, but this log starts at {local}; start the replica \
+             that has the offsets between, or put back the latest manifest, or run `millrace tier \
+             rebuild`"
+        );
+        Err(Error::new(Kind::Invalid, text))
+    }
+
+    /// Reads the manifest, and checks that it is the latest. Returns whether an unfinished upload
+    /// goes beyond it. Readers get it even after an error, unless it would hide records from them.
+    async fn read(&self, partition: &Partition<E>) -> Result<(Claimed, bool)> {
+        let found = self.folder.manifest().await?;
+        let is_older = self.remote.manifest().is_some_and(|known| known.end() > found.0.end());
+        let learn = || {
+            partition.tier().learn(&self.remote, (self.folder.clone(), Rc::new(found.0.clone())))
+        };
+        if !found.0.ranges().is_empty() && !is_older {
+            learn();
+        }
+        let has_upload = self.folder.check_latest(&found, self.remote.tier().is_backup).await?;
+        if found.0.ranges().is_empty() && self.check_gap(partition, &found.0, has_upload).is_ok() {
+            learn();
+        }
+        Ok((found, has_upload))
     }
 
     /// Claims the manifest. `None` if the partition is being opened again with a new log.
-    async fn begin_term(&mut self, partition: &Rc<Partition<E>>) -> Result<Option<Claim>> {
-        if self.has_mismatch {
-            let text = "its log differs from the bucket although no unclean election took place";
-            return Err(Error::new(Kind::Corrupt, text));
+    async fn begin_term(
+        &mut self,
+        partition: &Rc<Partition<E>>,
+        owner: TierId,
+    ) -> Result<Option<Claim>> {
+        assert!(self.claim.is_none(), "a term ends before the next begins");
+        let permit = self.worker.claim_permit().await;
+        let (found, has_upload) = self.read(partition).await?;
+        self.folder.check_writer(&found.0, owner, self.remote.epoch())?;
+        let is_gated = partition.tier().gate().is_closed();
+        if !is_gated {
+            self.check_log(partition, &found).await?;
+            self.check_gap(partition, &found.0, has_upload)?;
         }
-        let claim = self.claim_or_serve(partition).await?;
-        if partition.tier().gate().is_closed() {
-            if !Reconciler::new(&self.worker, partition, &self.remote, &claim).run().await? {
+        let claimed = self.folder.claim(found, owner, self.remote.epoch()).await?;
+        drop(permit);
+        let claim = Claim::new(&self.worker, self.folder.clone(), self.remote.clone(), claimed);
+        claim.publish(partition);
+        if is_gated {
+            let state =
+                state_or_empty(&self.worker, partition, &self.folder, claim.manifest()).await?;
+            if !self.reconciler(partition).run(claim.manifest(), &state).await? {
                 return Ok(None);
             }
             self.worker.host().serve(partition);
-        } else if self.unchecked_start.take().is_some_and(|start| start < claim.manifest().end())
-            || !reconcile::continues(&partition.log(), claim.manifest()).await?
-        {
-            self.has_mismatch = true;
-            return Box::pin(self.begin_term(partition)).await;
         }
         Ok(Some(claim))
     }
 
-    /// A single node's log that waits only because it is empty does not wait out an outage.
-    async fn claim_or_serve(&mut self, partition: &Rc<Partition<E>>) -> Result<Claim> {
-        let image = self.worker.image();
-        if !partition.tier().gate().is_closed()
-            || partition.tier().gate().awaits_bucket(&image)
-            || !partition.is_log_empty()
+    /// Fails if the log differs from the bucket although no unclean election explains it.
+    async fn check_log(
+        &mut self,
+        partition: &Partition<E>,
+        (manifest, version): &Claimed,
+    ) -> Result<()> {
+        let log = partition.log();
+        if self.mismatch.as_ref() != Some(version)
+            && reconcile::continues(&log, manifest).await?
+            && (partition.is_replicated() || !reconcile::postdates(&log, manifest).await?)
         {
-            return self.claim(partition).await;
+            return Ok(());
         }
-        let limit = self.worker.env().sleep(TIER_EMPTY_LOG_WAIT);
-        let timeout = || Err(Error::new(Kind::Retry, "the store does not respond"));
-        let claimed = race(self.claim(partition), limit).await.unwrap_or_else(timeout);
-        claimed.inspect_err(|_| {
-            self.unchecked_start = Some(partition.log().offsets().log_end());
-            self.worker.host().serve(partition);
-        })
+        self.mismatch = Some(version.clone());
+        let text = "its log differs from the bucket although no unclean election took place";
+        Err(Error::new(Kind::Corrupt, text))
     }
 
-    /// Readers get the manifest even if the claim fails, as it does on a store that is read-only.
-    async fn claim(&self, partition: &Partition<E>) -> Result<Claim> {
-        let _permit = self.worker.claim_permit().await;
-        let read = self.folder.manifest().await?;
-        partition.tier().learn(&self.remote, (self.folder.clone(), Rc::new(read.0.clone())));
-        let claimed = self.folder.claim(read, self.worker.owner()?, self.remote.epoch()).await?;
-        let claim = Claim::new(&self.worker, self.folder.clone(), self.remote.clone(), claimed);
-        claim.publish(partition);
-        Ok(claim)
+    fn reconciler<'a>(&'a self, partition: &'a Rc<Partition<E>>) -> Reconciler<'a, E> {
+        Reconciler::new(&self.worker, partition, &self.remote, &self.folder, &self.download)
+    }
+
+    /// The step of a broker that may not change the bucket. A member whose log must start again
+    /// waits until it may, because only a claim stops the uploads of the previous leader.
+    async fn only_read(&mut self, partition: &Rc<Partition<E>>) -> Result<()> {
+        let is_denied = self.worker.shared().access() == Access::Denied;
+        let may_start = self.worker.is_read_only() || (is_denied && !partition.is_replicated());
+        if may_start && partition.tier().gate().is_closed() {
+            return self.start_unclaimed(partition).await;
+        }
+        let is_needed = is_denied || partition.log().offsets().log_start() > Offset(0);
+        let is_known =
+            self.remote.manifest().is_some() && self.remote.standing() != Standing::Doubted;
+        if is_needed && !is_known {
+            let _permit = self.worker.claim_permit().await;
+            match self.worker.is_read_only() {
+                true => drop(self.read_usable(partition, false).await?),
+                false => drop(self.read(partition).await?),
+            }
+            self.remote.set_standing(Standing::Reading);
+        }
+        Ok(())
+    }
+
+    /// The manifest as a restore would take it. Its objects are checked only the first time.
+    async fn read_usable(
+        &self,
+        partition: &Partition<E>,
+        is_downloaded: bool,
+    ) -> Result<Rc<Manifest>> {
+        let found = self.folder.manifest().await?;
+        let is_checked = self.remote.manifest().is_some() && !partition.tier().gate().is_closed();
+        let manifest = Rc::new(match is_checked || !self.worker.is_read_only() {
+            true => found.0,
+            false => Box::pin(self.folder.inspect(found, is_downloaded)).await?.usable,
+        });
+        partition.tier().learn(&self.remote, (self.folder.clone(), manifest.clone()));
+        Ok(manifest)
+    }
+
+    async fn start_unclaimed(&self, partition: &Rc<Partition<E>>) -> Result<()> {
+        let (manifest, state) = match self.worker.take_pinned(self.id) {
+            Some(pinned) => pinned,
+            None => {
+                let _permit = self.worker.claim_permit().await;
+                self.read_usable(partition, self.remote.tier().is_backup).await?;
+                self.read_start(partition).await?
+            }
+        };
+        if !self.reconciler(partition).run(&manifest, &state).await? {
+            self.worker.pin(self.id, (manifest, state));
+            return Ok(());
+        }
+        partition.tier().learn(&self.remote, (self.folder.clone(), manifest));
+        self.remote.set_standing(Standing::Reading);
+        self.worker.host().serve(partition);
+        Ok(())
+    }
+
+    /// A manifest with its state, which a running owner deletes as soon as it has written the next.
+    async fn read_start(
+        &self,
+        partition: &Partition<E>,
+    ) -> Result<(Rc<Manifest>, crate::tier::EndState)> {
+        let mut manifest = self.remote.manifest().expect("it was just read");
+        loop {
+            match self.folder.state(&manifest).await {
+                Err(error) if error.kind() == Kind::Corrupt => {}
+                state => return Ok((manifest, state?)),
+            }
+            let latest = self.folder.manifest().await?.0;
+            if latest.writer().writes <= manifest.writer().writes {
+                let state =
+                    state_or_empty(&self.worker, partition, &self.folder, &manifest).await?;
+                return Ok((manifest, state));
+            }
+            manifest = Rc::new(latest);
+        }
     }
 
     /// Deletes the objects of a failed upload, which may have arrived after the next leader's
     /// sweep or after the folder was emptied.
     async fn delete_leftovers(&self) -> Result<()> {
-        let image = self.worker.image();
-        let is_deleted =
-            image.tier_by_id(self.remote.tier().id).is_some_and(|it| it.state != TierState::Live);
+        let (image, tier) = (self.worker.image(), self.remote.tier());
+        let is_deleted = image.tier_by_id(tier.id).is_some_and(|it| it.state != TierState::Live);
+        let Some(owner) = self.worker.shared().writer() else { return Ok(()) };
         let _permit = self.worker.claim_permit().await;
         let manifest = match self.folder.find_manifest().await? {
-            Some((manifest, _)) => manifest,
-            None if is_deleted => Manifest::after_deletion(self.worker.owner()?),
-            None => return Ok(()),
+            Some(found) if found.0.writer().owner == owner => {
+                self.folder.check_latest(&found, tier.is_backup).await?;
+                found.0
+            }
+            None if is_deleted => Manifest::after_deletion(owner),
+            _ => return Ok(()),
         };
         let mut after = self.folder.sweep(&manifest, None).await?;
         while after.is_some() {

@@ -5,28 +5,33 @@
 //! - `claim`, `upload`: a leader's term: changing the manifest, and uploading ranges.
 //! - `reconcile`: comparing a log with the bucket, and starting it again from there.
 //! - `leader`, `follower`: the task of each partition that needs one.
+//! - `agreement`: the file that spares an idle log a look at the bucket.
+//! - `guard`, `stop`: whether this broker may change the bucket, and its clean shutdown.
 //! - `restore`, `janitor`: one broker's work for the whole cluster.
 
+mod agreement;
 mod claim;
 mod follower;
+mod guard;
 mod janitor;
 mod leader;
 mod reconcile;
 mod restore;
+mod stop;
 mod upload;
 mod worker;
 
 use std::rc::Rc;
 
 pub(super) use self::worker::Host;
-pub use self::worker::Tiering;
 use self::worker::Worker;
+pub use self::worker::{Tiering, TieringStop};
 use crate::{
     io::{Env, race},
     limits::LOGS_SAMPLED_AT_A_TIME,
     shard::{
         context::Context,
-        partition::{Partition, remote::Standing, table::Table},
+        partition::{Partition, table::Table},
         values::tier::TierSample,
     },
     types::{PartitionIndex, ShardId, TopicPartition},
@@ -41,7 +46,9 @@ pub(super) async fn run<E: Env>(
 ) {
     let worker = Worker::new(context, table, host, tiering);
     let (env, table) = (worker.env(), worker.table());
+    env.spawn(Box::pin(stop::run(worker.clone())));
     if worker.context().id() == ShardId(0) {
+        env.spawn_background(Box::pin(guard::run(worker.clone())));
         env.spawn_background(Box::pin(janitor::run(worker.clone())));
         env.spawn_background(Box::pin(janitor::run_deletions(worker.clone())));
     }
@@ -86,9 +93,40 @@ fn start_task<E: Env>(worker: &Rc<Worker<E>>, partition: &Partition<E>) {
         if remote.begin_task() {
             env.spawn(Box::pin(follower::restart(worker, id, remote, start)));
         }
-    } else if (partition.leads() || partition.tier().gate().is_closed()) && remote.begin_task() {
-        env.spawn_background(Box::pin(leader::run(worker, id, remote)));
+    } else if partition.leads() || partition.tier().gate().is_closed() {
+        if remote.begin_task() {
+            env.spawn_background(Box::pin(leader::run(worker, id, remote)));
+        }
+    } else if let Some(start) = remote.unchecked_leader_start() {
+        if partition.subscription().is_some() && remote.begin_task() {
+            env.spawn_background(Box::pin(follower::check_start(worker, id, remote, start)));
+        }
+    } else if partition.tier().gate().unnoted_agreement().is_some()
+        && is_in_sync(partition, &worker)
+    {
+        let Some(partition) = worker.table().find(id) else { return };
+        env.spawn_background(Box::pin(async move { agreement::note(&worker, &partition).await }));
     }
+}
+
+/// Whether a follower has the log of its leader, which serves only once it agrees with the bucket.
+fn is_in_sync<E: Env>(partition: &Partition<E>, worker: &Worker<E>) -> bool {
+    let (image, offsets) = (worker.image(), partition.log().offsets());
+    let state =
+        image.topic_by_id(partition.id.topic).and_then(|it| it.partition(partition.id.partition));
+    state
+        .is_some_and(|it| it.leader_epoch == partition.epoch() && it.isr.contains(&image.node_id()))
+        && partition.subscription().is_some_and(|it| it.is_copying())
+        && offsets.high_watermark() == offsets.log_end()
+}
+
+/// The partitions of `table` whose tasks keep failing, each with its error.
+pub(super) fn failing<E: Env>(context: &Context<E>, table: &Table<E>) -> Vec<(String, String)> {
+    let describe = |id: TopicPartition| {
+        let problem = table.find(id)?.tier().remote()?.problem()?;
+        Some((context.name_of(id), problem.to_string()))
+    };
+    tiered_partitions(context, table).into_iter().filter_map(describe).collect()
 }
 
 fn sample<E: Env>(partition: &Partition<E>) -> Option<TierSample> {
@@ -108,6 +146,6 @@ fn sample<E: Env>(partition: &Partition<E>) -> Option<TierSample> {
         remote_bytes: remote.as_ref().map_or(Some(0), |it| it.manifest().map(|it| it.bytes())),
         backlog_bytes: backlog.iter().map(|segment| segment.bytes).sum(),
         backlog_ms: waited_ms.max(0).unsigned_abs().saturating_sub(lag_ms),
-        is_failing: remote.is_some_and(|remote| remote.standing() == Standing::Failing),
+        is_failing: remote.is_some_and(|remote| remote.problem().is_some()),
     })
 }

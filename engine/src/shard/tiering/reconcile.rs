@@ -4,11 +4,11 @@
 //! Every step can be repeated after a crash, because the log gets its first record of the new
 //! leader epoch only at the very end. A restored log also waits while it lacks a marker.
 
-use std::{pin::pin, rc::Rc, time::Duration};
+use std::{cell::Cell, pin::pin, rc::Rc, time::Duration};
 
 use futures_util::TryStreamExt;
 
-use super::{claim::Claim, upload::state_or_empty, worker::Worker};
+use super::worker::Worker;
 use crate::{
     batch::{self, Accepted, EndMarker, HEADER_BYTES, Header, Marker},
     error::{Error, Kind, Result},
@@ -21,12 +21,9 @@ use crate::{
     log::{AppendError, Log, OpenTransaction},
     shard::{
         coordinator::batches::Batches,
-        partition::{
-            Partition,
-            remote::{Remote, reads::batches_of},
-        },
+        partition::{Partition, remote::Remote},
     },
-    tier::{EndState, Manifest},
+    tier::{EndState, Folder, Manifest, RangeId, batches_of},
     types::{LeaderEpoch, Offset, PartitionIndex},
 };
 
@@ -50,6 +47,19 @@ pub(super) async fn continues<E: Env>(log: &Log<E>, manifest: &Manifest) -> Resu
     Ok(header.next_offset() == end
         && header.partition_leader_epoch == last.last_epoch
         && [0, header.crc].contains(&last.last_crc))
+}
+
+/// Whether a log has a later record at the end of a manifest that has dropped all its ranges. The
+/// log was then older than that deletion, and its record must not be deleted for it.
+pub(super) async fn postdates<E: Env>(log: &Log<E>, manifest: &Manifest) -> Result<bool> {
+    let (offsets, end) = (log.offsets(), manifest.end());
+    if !manifest.ranges().is_empty() || offsets.log_start() >= end || offsets.log_end() < end {
+        return Ok(false);
+    }
+    let read = log.read_fully(end.plus(-1), 1, offsets.log_end()).await;
+    let batch = read.map_err(|error| Error::new(Kind::Retry, error.to_string()))?;
+    let header = Header::from_chain(&batch, 0);
+    Ok(header.is_some_and(|header| header.max_timestamp_ms > manifest.writer().written_ms))
 }
 
 /// Whether the log's epochs show that it lacks the manifest's last batch, even after compaction.
@@ -85,7 +95,9 @@ pub(super) struct Reconciler<'a, E: Env> {
     worker: &'a Worker<E>,
     partition: &'a Rc<Partition<E>>,
     remote: &'a Rc<Remote>,
-    claim: &'a Claim,
+    folder: &'a Folder,
+    /// The first range of the backup whose download has stopped halfway.
+    download: &'a Cell<Option<RangeId>>,
     log: Rc<Log<E>>,
 }
 
@@ -94,34 +106,32 @@ impl<'a, E: Env> Reconciler<'a, E> {
         worker: &'a Worker<E>,
         partition: &'a Rc<Partition<E>>,
         remote: &'a Rc<Remote>,
-        claim: &'a Claim,
+        folder: &'a Folder,
+        download: &'a Cell<Option<RangeId>>,
     ) -> Self {
-        Self { worker, partition, remote, claim, log: partition.log() }
+        Self { worker, partition, remote, folder, download, log: partition.log() }
     }
 
     /// Returns `false` if the partition is being opened again with a new log.
-    pub(super) async fn run(&self) -> Result<bool> {
-        let manifest = self.claim.manifest();
-        let state = state_or_empty(self.worker, self.partition, self.claim).await?;
+    pub(super) async fn run(&self, manifest: &Manifest, state: &EndState) -> Result<bool> {
+        let first = manifest.ranges().first().filter(|_| self.remote.tier().is_backup);
+        let is_resumed = first.is_some_and(|first| self.download.get() == Some(first.id));
         let differs =
-            has_other_epoch(&self.log, manifest) || has_other_outcome(&self.log, manifest, &state);
+            has_other_epoch(&self.log, manifest) || has_other_outcome(&self.log, manifest, state);
         if differs || !continues(&self.log, manifest).await? {
-            let first = manifest.ranges().first().filter(|_| self.remote.tier().is_backup);
             let start = first.map_or(manifest.end(), |range| range.base);
             self.check()?;
-            if first.is_none()
-                || !self.partition.is_log_empty()
-                || self.log.offsets().log_end() != start
-            {
+            let is_ready = self.partition.is_log_empty() && self.log.offsets().log_end() == start;
+            let Some(first) = first.filter(|_| is_ready || is_resumed) else {
                 let has_state = first.is_none() && manifest.state().is_some();
-                self.partition
-                    .tier()
-                    .gate()
-                    .prepare_restart(start, has_state.then(|| state.producers().encode(start)));
+                let snapshot = has_state.then(|| state.producers().encode(start));
+                self.partition.tier().gate().prepare_restart(start, snapshot);
                 self.worker.host().restart_leader(self.partition, start);
                 return Ok(false);
-            }
-            Box::pin(self.download()).await?;
+            };
+            self.download.set(Some(first.id));
+            Box::pin(self.download(manifest)).await?;
+            self.download.set(None);
         }
         let mut open = state.open_transactions();
         open.retain(|(it, _)| is_open_before(&self.log, it, manifest.end()));
@@ -167,17 +177,27 @@ impl<'a, E: Env> Reconciler<'a, E> {
         }
     }
 
-    /// Fills the empty log of a compacted topic.
-    async fn download(&self) -> Result<()> {
-        let (manifest, folder) = (self.claim.manifest(), self.claim.folder());
+    /// Fills the log of a compacted topic, from where an earlier attempt has stopped.
+    async fn download(&self, manifest: &Manifest) -> Result<()> {
+        let (folder, from) = (self.folder, self.log.offsets().log_end());
         let _permit = self.worker.upload_permit().await;
         self.check()?;
-        self.log.adopt_compacted_end(manifest.end()).await?;
-        for range in manifest.ranges() {
-            let index = folder.index(range).await?;
-            let mut blocks = pin!(folder.blocks(range, &index));
+        if self.log.compacted_end() < manifest.end() {
+            self.log.adopt_compacted_end(manifest.end()).await?;
+        }
+        // A cluster that still runs replaces the index of its last range with each upload.
+        let mut last_index = match manifest.ranges().last() {
+            Some(last) => Some(folder.index(last).await?),
+            None => None,
+        };
+        for range in manifest.ranges_from(from) {
+            let index = match last_index.take_if(|_| range.end == manifest.end()) {
+                Some(index) => index,
+                None => folder.index(range).await?,
+            };
+            let mut blocks = pin!(folder.blocks_from(range, &index, from));
             while let Some(block) = blocks.try_next().await? {
-                for (at, header) in batches_of(&block) {
+                for (at, header) in batches_of(&block).filter(|it| it.1.next_offset() > from) {
                     let payload = block.sub(at + HEADER_BYTES..at + header.size_bytes()).into();
                     self.append(&header, || self.log.append_replicated(&header, &payload)).await?;
                 }

@@ -5,7 +5,10 @@
 
 use std::{cell::Cell, rc::Rc};
 
-use super::{claim::Claim, worker::Worker};
+use super::{
+    claim::Claim,
+    worker::{Phase, Worker},
+};
 use crate::{
     config::TierSettings,
     error::{Error, Kind, Result},
@@ -21,7 +24,7 @@ use crate::{
     types::Offset,
 };
 
-/// What a leader remembers between the uploads of one term.
+/// What a leader remembers between uploads.
 #[derive(Default)]
 pub(super) struct Uploader {
     /// The state at the manifest's end, and that end.
@@ -44,7 +47,42 @@ fn has_overtaken<E: Env>(log: &Log<E>, manifest: &Manifest) -> bool {
     log.compacted_end() > manifest.end() && !is_planted(AnyBug::UploadAfterCompaction)
 }
 
+/// Whether the bucket still has records that compaction has removed, although the topic bounds how
+/// long they may stay. It then has more bytes than the log has for the same whole segments.
+fn is_overdue<E: Env>(worker: &Worker<E>, partition: &Partition<E>, manifest: &Manifest) -> bool {
+    let (image, log) = (worker.image(), partition.log());
+    let lag_ms = image.topic_by_id(partition.id.topic).map(|it| it.config.max_compaction_lag_ms);
+    // An upload of the whole log would interrupt the compaction.
+    if lag_ms.is_none_or(|ms| ms >= i64::MAX.unsigned_abs()) || log.is_compacting() {
+        return false;
+    }
+    let mut segments = log.segments_from(manifest.start());
+    segments.retain(|segment| segment.end <= manifest.end());
+    let end = segments.last().map_or(manifest.start(), |segment| segment.end);
+    let uploaded = manifest.ranges().iter().take_while(|range| range.end <= end);
+    uploaded.map(|range| range.bytes).sum::<u64>() > segments.iter().map(|it| it.bytes).sum()
+}
+
 impl Uploader {
+    /// A new term extends no range. The records go on waiting, so that a failure repeats at once.
+    pub(super) fn begin_term(&mut self) {
+        (self.state, self.last) = (None, None);
+    }
+
+    /// Uploads the next segment for a follower that has records which its leader lacks.
+    pub(super) async fn fill<E: Env>(
+        &mut self,
+        worker: &Worker<E>,
+        partition: &Partition<E>,
+        claim: &mut Claim,
+    ) -> Result<()> {
+        let (log, from) = (partition.log(), claim.manifest().end());
+        let to = log.segments_from(from).first().map(|segment| segment.end.min(stable_end(&log)));
+        let to = to.filter(|to| *to > from && claim.manifest().has_room());
+        let to = to.ok_or_else(|| Error::new(Kind::Retry, "its records are not stable yet"))?;
+        Box::pin(self.append(worker, partition, claim, to, false)).await
+    }
+
     /// Does one upload if one is due, and returns whether it did.
     pub(super) async fn step<E: Env>(
         &mut self,
@@ -59,14 +97,18 @@ impl Uploader {
             return Ok(false);
         }
         let is_bloated = || manifest.bytes() > 2 * log.size_bytes() || !manifest.has_room();
-        if is_backup && (has_overtaken(&log, &manifest) || is_bloated()) {
+        if is_backup
+            && (has_overtaken(&log, &manifest)
+                || is_bloated()
+                || is_overdue(worker, partition, &manifest))
+        {
             return Box::pin(self.replace_all(worker, partition, claim)).await;
         }
         let Some(to) = self.due_end(worker, partition, &manifest, settings) else {
             return Ok(false);
         };
         if !manifest.has_room() {
-            let text = "its manifest is full; lower its retention, and raise segment.bytes";
+            let text = "its manifest is full; run `millrace cluster finalize-upgrade`";
             return Err(Error::new(Kind::Retry, text));
         }
         Box::pin(self.append(worker, partition, claim, to, is_backup)).await.map(|()| true)
@@ -91,7 +133,8 @@ impl Uploader {
             return Some(segment.end);
         }
         let limit_ms = worker.image().config().tier()?.upload_ms?;
-        let is_due = settings.has_no_lag() && (now_ns - since_ns) / 1_000_000 >= limit_ms;
+        let has_waited = (now_ns - since_ns) / 1_000_000 >= limit_ms;
+        let is_due = settings.has_no_lag() && (has_waited || worker.phase() == Phase::Hurrying);
         is_due.then(|| Some(log.segments_from(manifest.end()).first()?.end.min(stable)))?
     }
 
@@ -109,7 +152,7 @@ impl Uploader {
         let (manifest, from) = (claim.manifest().clone(), claim.manifest().end());
         let before = match self.state.take().filter(|(_, end)| *end == from) {
             Some((state, _)) => state,
-            None => state_or_empty(worker, partition, claim).await?,
+            None => state_or_empty(worker, partition, claim.folder(), &manifest).await?,
         };
         let mut upload = Upload::begin(worker, partition, claim.folder().clone(), to).await?;
         let is_same_segment =
@@ -181,9 +224,10 @@ impl Uploader {
 pub(super) async fn state_or_empty<E: Env>(
     worker: &Worker<E>,
     partition: &Partition<E>,
-    claim: &Claim,
+    folder: &Folder,
+    manifest: &Manifest,
 ) -> Result<EndState> {
-    claim.folder().state(claim.manifest()).await.or_else(|error| {
+    folder.state(manifest).await.or_else(|error| {
         if error.kind() != Kind::Corrupt {
             return Err(error);
         }

@@ -28,6 +28,13 @@ pub struct TierActivity {
     pub corrupt_objects: u64,
     /// The memory of its downloads now.
     pub cached_bytes: u64,
+    /// Whether the store does not respond, refuses requests or has failed its test. Only the first
+    /// shard knows this and the following.
+    pub is_store_failing: bool,
+    /// Whether the bucket belongs to another cluster, or to a later copy of this one.
+    pub is_locked_out: bool,
+    /// Whether the metadata backup, a restore or a deletion stands still, for any reason.
+    pub is_backup_stalled: bool,
 }
 
 /// One tiered partition on its leader.

@@ -4,7 +4,7 @@
 mod objects;
 
 use std::{
-    cell::{Ref, RefCell},
+    cell::{Ref, RefCell, RefMut},
     collections::BTreeMap,
     ops::Range,
     rc::Rc,
@@ -109,6 +109,11 @@ impl Store {
 
     pub fn objects(&self) -> Ref<'_, Objects> {
         self.objects.borrow()
+    }
+
+    /// For an operator, who keeps no rule.
+    pub fn objects_mut(&self) -> RefMut<'_, Objects> {
+        self.objects.borrow_mut()
     }
 
     pub fn disturb(&self, trouble: Trouble, machine: Option<usize>, for_ms: usize) {

@@ -24,7 +24,7 @@ pub struct Upload {
     pub batches: Chain,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Objects {
     page_keys: usize,
     current: BTreeMap<String, Object>,
@@ -90,14 +90,34 @@ impl Objects {
             _ => {}
         }
         if let Some(folder) = key.strip_suffix("/manifest") {
-            self.check_manifest(folder, Outline::of(&key, bytes).expect("a valid manifest"));
-        } else if [".part", ".index", ".state"].iter().any(|it| key.ends_with(it)) {
+            match self.outline(&key, bytes) {
+                Some(manifest) => self.check_manifest(folder, manifest),
+                None => {
+                    self.require(false, || format!("tier rule 4: {key} or its page is invalid"))
+                }
+            }
+        } else if [".part", ".index", ".state", ".page"].iter().any(|it| key.ends_with(it)) {
             let is_same = self.written.insert(key.clone(), version.clone());
             let is_same = is_same.is_none_or(|it| it == version);
             self.require(is_same, || format!("tier rule 3: the name {key} is used twice"));
         }
         self.current.insert(key, (Slice::copy_of(bytes), version.clone()));
         Ok(version)
+    }
+
+    fn outline(&self, key: &str, bytes: &[u8]) -> Option<Outline> {
+        Outline::with_pages(key, bytes, |page| self.current.get(page).map(|it| &*it.0))
+    }
+
+    /// The keys and ends of the manifests of the topics whose names begin with `topic`.
+    pub fn manifests_of(&self, topic: &str) -> Vec<(String, i64)> {
+        let own = self.manifests.iter().filter(|(folder, _)| folder.starts_with(topic));
+        own.map(|(folder, it)| (format!("{folder}/manifest"), it.end.0)).collect()
+    }
+
+    /// Puts an object of an `earlier` time back, against all rules.
+    pub fn put_back(&mut self, key: &str, earlier: &Self) {
+        self.current.insert(key.to_owned(), earlier.current[key].clone());
     }
 
     fn check_manifest(&mut self, folder: &str, manifest: Outline) {

@@ -4,6 +4,7 @@
 //! further topic has large batches and a size limit, and is deleted and created again.
 
 mod book;
+pub mod operator;
 mod reader;
 
 use std::{cell::RefCell, rc::Rc};

@@ -1,11 +1,10 @@
 //! What lies where on the brokers' disks (KIP-113), and how much room there is (KIP-827).
 
-use millrace_engine::types::SetAsideUsage;
+use millrace_engine::types::{SetAsideUsage, TierStatus};
 
 use super::{Admin, checked, missing, records::leader_of};
 use crate::{
     client::error::{ClientError, Result},
-    wire::set_aside,
     wire::typed::{
         alter_replica_log_dirs::{
             AlterReplicaLogDirsRequest,
@@ -16,6 +15,7 @@ use crate::{
             DescribeLogDirsTopic,
         },
     },
+    wire::{set_aside, tier_status},
 };
 
 /// One directory of a broker's `log.dirs`.
@@ -81,6 +81,22 @@ impl Admin {
             let response = links.call_node(node_id, &request, deadline)?;
             checked(response.error_code, None)?;
             Ok(response.results.into_iter().filter_map(usage).collect())
+        })
+    }
+
+    /// What the broker `node_id` knows about its bucket. It is `None` for Kafka, and for Millrace
+    /// before 0.4.0.
+    ///
+    /// # Errors
+    /// As [`Admin::set_aside_usage`].
+    pub fn tier_status(&mut self, node_id: i32) -> Result<Option<TierStatus>> {
+        let mut request = DescribeLogDirsRequest::default();
+        request.topics = Some(Vec::new());
+        request.unknown_tagged_fields = tier_status::encode(None);
+        self.call(|links, deadline| {
+            let response = links.call_node(node_id, &request, deadline)?;
+            checked(response.error_code, None)?;
+            Ok(tier_status::decode(&response.unknown_tagged_fields))
         })
     }
 

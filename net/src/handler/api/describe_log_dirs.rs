@@ -13,11 +13,11 @@ use millrace_engine::{meta::Image, shard::query::OpenLog};
 
 use crate::{
     handler::shared::{Broker, Peer, errors::code_of_failure, filled},
-    wire::set_aside,
     wire::typed::describe_log_dirs::{
         DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
         DescribeLogDirsResult, DescribeLogDirsTopic,
     },
+    wire::{set_aside, tier_status},
 };
 
 /// The partitions that a request names; `None` for all.
@@ -66,7 +66,14 @@ pub(in crate::handler) async fn describe_log_dirs(
         }
         results.push(result);
     }
-    filled!(DescribeLogDirsResponse { results: results })
+    let mut response = filled!(DescribeLogDirsResponse { results: results });
+    if tier_status::is_asked(&request.unknown_tagged_fields) {
+        let mut status = broker.shard.tier_status().await;
+        // The nodes of one host share their bucket.
+        status.problems.retain(|_| is_first);
+        response.unknown_tagged_fields = tier_status::encode(Some(&status));
+    }
+    response
 }
 
 /// What clients know a directory by: its absolute path, as the protocol has it.

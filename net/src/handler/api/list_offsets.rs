@@ -1,7 +1,15 @@
 //! ListOffsets (key 2): the earliest and latest offsets, and lookups by timestamp.
 
+use std::time::Duration;
+
 use millrace_engine::{
-    shard::{TierOffset, calls::Call, failure::Failure},
+    io::{Clock, Spawn, race},
+    shard::{
+        TierOffset,
+        calls::{Call, CallResponse},
+        failure::Failure,
+        join::Join,
+    },
     types::{PartitionIndex, TopicPartition},
 };
 
@@ -13,6 +21,7 @@ use crate::{
         fan_out::by_topic,
         filled,
     },
+    limits::BUCKET_LIST_OFFSETS_WAIT,
     wire::{
         ErrorCode,
         typed::list_offsets::{
@@ -64,12 +73,13 @@ pub(in crate::handler) async fn list_offsets(
         topic.partitions.iter().map(|partition| (&*topic.name, partition.partition_index))
     }));
     let read_committed = request.isolation_level == 1;
+    let began_ns = broker.shard.env().monotonic_ns();
     let ask = async |(topic, partition): (&str, &ListOffsetsPartition)| {
         if twice.contains(&(topic, partition.partition_index)) {
             return answer(partition, ErrorCode::InvalidRequest);
         }
         let wanted = wanted(version, partition.timestamp, read_committed);
-        let mut found = find(broker, version, topic, partition, wanted).await;
+        let mut found = find(broker, version, topic, partition, wanted, began_ns).await;
         if version < LEADER_EPOCH_SINCE {
             found.leader_epoch = -1;
         }
@@ -89,6 +99,7 @@ async fn find(
     topic: &str,
     partition: &ListOffsetsPartition,
     wanted: Wanted,
+    began_ns: u64,
 ) -> ListOffsetsPartitionResponse {
     let image = broker.image();
     let index = PartitionIndex(partition.partition_index);
@@ -101,9 +112,18 @@ async fn find(
     }
     let key = TopicPartition { topic: id, partition: index };
     let is_tiered = || image.topic_by_id(id).is_some_and(|topic| image.is_tiered(topic));
+    let is_local = matches!(
+        wanted,
+        Wanted::Ask(Call::Latest | Call::LatestStable)
+            | Wanted::Tier(TierOffset::EarliestLocal)
+            | Wanted::Unsupported
+    );
     let found = match wanted {
+        _ if !is_local && is_tiered() => {
+            Box::pin(find_in_time(broker, key, wanted, partition.timestamp, began_ns)).await
+        }
         Wanted::Ask(call) => broker.shard.call(key, call, partition.timestamp).await,
-        Wanted::Tier(offset) if offset == TierOffset::EarliestLocal || is_tiered() => {
+        Wanted::Tier(offset @ TierOffset::EarliestLocal) => {
             broker.shard.tier_offset(key, offset).await
         }
         Wanted::Tier(_) => return answer(partition, ErrorCode::None),
@@ -118,6 +138,31 @@ async fn find(
         }),
         Err(failure) => answer(partition, code_of(version, failure)),
     }
+}
+
+/// A look-up that may wait for the bucket. All those of a request share one time limit. One that
+/// is under way then goes on, because it may be reading the disk.
+async fn find_in_time(
+    broker: &Broker,
+    key: TopicPartition,
+    wanted: Wanted,
+    timestamp: i64,
+    began_ns: u64,
+) -> Result<CallResponse, Failure> {
+    let env = broker.shard.env();
+    let spent = Duration::from_nanos(env.monotonic_ns() - began_ns);
+    let left = BUCKET_LIST_OFFSETS_WAIT.checked_sub(spent).ok_or(Failure::Busy)?;
+    let (shard, join) = (broker.shard.clone(), Join::new(1));
+    let slot = join.slot(0);
+    env.spawn(async move {
+        slot.fulfil(match wanted {
+            Wanted::Ask(call) => shard.call(key, call, timestamp).await,
+            Wanted::Tier(offset) => shard.tier_offset(key, offset).await,
+            Wanted::Unsupported => Err(Failure::Invalid),
+        });
+    });
+    let found = race(join.wait(), env.sleep(left)).await;
+    found.and_then(|mut all| all.pop()?).unwrap_or(Err(Failure::Busy))
 }
 
 /// As [`code_of_failure`]; but for an offset that is not known now, though it may be soon, clients

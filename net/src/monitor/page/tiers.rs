@@ -37,6 +37,12 @@ pub(super) fn add(page: &mut Page, view: &View<'_>) {
     let help = "Failures that a corrupt or missing object has caused.";
     add("millrace_tier_corrupt_objects_total", help, |it| it.corrupt_objects);
     add("millrace_tier_download_memory_bytes", "Memory of downloads.", |it| it.cached_bytes);
+    let help = "1 if the store does not respond, refuses requests or has failed its test.";
+    add("millrace_tier_store_failing", help, |it| it.is_store_failing.into());
+    let help = "1 if the bucket belongs to another cluster or to a later copy of this one.";
+    add("millrace_tier_locked_out", help, |it| it.is_locked_out.into());
+    let help = "1 if the metadata backup, a restore or the deletion of a topic stands still.";
+    add("millrace_tier_backup_stalled", help, |it| it.is_backup_stalled.into());
 }
 
 /// As in Kafka, the series without a `topic` label is the sum of all topics.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use indicatif::HumanBytes;
-use millrace_engine::types::SetAsideUsage;
+use millrace_engine::types::{SetAsideUsage, TierProblem};
 use millrace_net::client::{
     admin::{LogDir, Quorum},
     error::ClientError,
@@ -153,6 +153,7 @@ impl Diagnosis {
                 Some(Ok(disks)) => {
                     disks.log_dirs.iter().for_each(|dir| self.check_log_dir(id, dir));
                     disks.set_aside.iter().for_each(|(dir, it)| self.check_set_aside(id, dir, *it));
+                    disks.bucket.problems.iter().for_each(|it| self.check_bucket(id, it));
                 }
             }
             if node.is_some_and(|it| it.is_drained) {
@@ -198,6 +199,13 @@ impl Diagnosis {
         }
     }
 
+    fn check_bucket(&mut self, id: i32, (name, text): &(String, String)) {
+        let known = OF_THE_BUCKET.into_iter().find(|(problem, ..)| problem.name() == name);
+        let (problem, state, advice) = known.unwrap_or(OF_THE_BUCKET[0]);
+        let advice = format!("{advice} See \"Faults\" in docs/tiered-storage.md.");
+        self.add(problem.name(), [id], format!("Broker {id} {state}: {text}."), &advice);
+    }
+
     /// Each partition counts under its worst problem. As in Kafka, new replicas may be behind.
     fn check_partitions(&mut self, survey: &Survey) {
         let mut found: [(Vec<&Partition>, BTreeSet<i32>); 5] = Default::default();
@@ -237,6 +245,33 @@ impl Diagnosis {
         }
     }
 }
+
+/// The state and the advice of each problem of tiered storage.
+const OF_THE_BUCKET: [(TierProblem, &str, &str); 6] = [
+    (
+        TierProblem::StoreFailing,
+        "cannot use its bucket",
+        "The disks fill and the backup ages until the store is back. Run `millrace tier check`.",
+    ),
+    (TierProblem::NotSet, "cannot serve tiered topics", "Give it the millrace.tier.* settings."),
+    (TierProblem::StoreUnsafe, "refuses its store", "Repair the store, or use another one."),
+    (
+        TierProblem::LockedOut,
+        "changes nothing in its bucket",
+        "Check millrace.tier.url. If this cluster is the one to keep, stop the other one and run \
+         `millrace tier take-back`. `millrace tier begin-anew` gives the bucket's records up.",
+    ),
+    (
+        TierProblem::BackupStalled,
+        "does not get on with the bucket",
+        "A restore would bring old metadata. Run `millrace tier check`.",
+    ),
+    (
+        TierProblem::PartitionsFailing,
+        "has partitions that fail to use the bucket",
+        "Their disks fill meanwhile. Run `millrace tier check` and `millrace tier verify`.",
+    ),
+];
 
 /// The kind, the state and the advice of the problems of partitions, the worst first.
 const OF_PARTITIONS: [(&str, &str, &str); 5] = [

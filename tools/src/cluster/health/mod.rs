@@ -33,8 +33,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Explain what is wrong with the cluster, and exit with 1 if anything is
 ///
 /// A cluster is healthy if it has a controller, all voters and brokers respond, no disk has failed
-/// or is nearly full, set-aside records are within their budget, and all partitions have a leader
-/// and all their replicas in sync.
+/// or is nearly full, set-aside records are within their budget, the bucket of tiered storage
+/// works, and all partitions have a leader and all their replicas in sync.
 #[derive(Debug, Args)]
 #[command(mut_arg("timeout_ms", |arg| arg.help(
     "How long a node may take for a response, in ms or with a unit [default: 5000]"

@@ -1,12 +1,13 @@
 //! The memory budget of downloaded blocks or indexes. There is no disk cache.
 //!
 //! A download is charged before it starts. What a reader waits for is never evicted before it has
-//! been read, so readers make progress however many there are.
+//! been read to its end, unless that reader pauses. So readers make progress however many there
+//! are, and download each block once.
 
 use std::collections::BTreeMap;
 
 use crate::{
-    limits::{TIER_CACHE_IDLE, TIER_CACHED_BYTES_MIN},
+    limits::{TIER_CACHE_IDLE, TIER_CACHE_IDLE_MAX, TIER_CACHED_BYTES_MIN},
     tier::Name,
     types::{PartitionIndex, TierId},
 };
@@ -22,13 +23,15 @@ pub(super) enum Content<T> {
     Corrupt,
 }
 
-/// An entry can displace those of a lower priority.
+/// An entry can displace those of a lower priority, except one that a reader has just begun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Priority {
     /// A reader has passed its end.
     Passed,
     /// A reader will probably come.
     Expected,
+    /// A reader has stopped before its end.
+    Begun,
     /// A reader waits for it.
     Awaited,
 }
@@ -50,17 +53,27 @@ pub(super) struct Cache<T> {
     entries: BTreeMap<Key, Entry<T>>,
     budget_bytes: usize,
     used_bytes: usize,
+    /// How long a reader may pause before its entries count as passed.
+    pause_ns: u64,
+    /// Until then, there is no room for read-ahead.
+    crowded_until_ns: u64,
 }
 
 impl<T> Default for Cache<T> {
     fn default() -> Self {
-        Self { entries: BTreeMap::new(), budget_bytes: 0, used_bytes: 0 }
+        Self {
+            entries: BTreeMap::new(),
+            budget_bytes: 0,
+            used_bytes: 0,
+            pause_ns: 0,
+            crowded_until_ns: 0,
+        }
     }
 }
 
 impl<T: Clone> Cache<T> {
-    pub(super) fn set_budget(&mut self, bytes: usize) {
-        self.budget_bytes = bytes;
+    pub(super) fn set_budget(&mut self, bytes: usize, pause_ns: u64) {
+        (self.budget_bytes, self.pause_ns) = (bytes, pause_ns);
     }
 
     pub(super) fn used_bytes(&self) -> usize {
@@ -91,19 +104,36 @@ impl<T: Clone> Cache<T> {
     ) -> bool {
         let (bytes, is_awaited) = (bytes.max(TIER_CACHED_BYTES_MIN), priority == Priority::Awaited);
         let limit = self.budget_bytes - if is_awaited { 0 } else { self.budget_bytes / 4 };
+        if !is_awaited && now_ns < self.crowded_until_ns {
+            return false;
+        }
         while self.used_bytes + bytes > limit && !(is_awaited && self.entries.is_empty()) {
-            let lower =
-                self.entries.iter().filter(|it| it.1.priority < priority && !it.1.is_loading());
-            let Some((&victim, _)) = lower.min_by_key(|(_, it)| (it.priority, it.used_ns)) else {
-                return false;
-            };
-            self.remove(&victim);
+            let victim = self.victim(priority, now_ns);
+            if is_awaited && victim.is_none_or(|(_, rank)| rank > Priority::Passed) {
+                self.crowded_until_ns = now_ns + self.pause_ns;
+            }
+            let Some((key, _)) = victim else { return false };
+            self.remove(&key);
         }
         let entry = Entry { content: Content::Loading, bytes, priority, used_ns: now_ns };
         assert!(self.entries.insert(key, entry).is_none(), "an object is downloaded once");
         self.used_bytes += bytes;
         assert!(self.used_bytes <= limit || self.entries.len() == 1, "the budget holds");
         true
+    }
+
+    /// The entry that is to make room for one of this `priority`, and the priority that it has now.
+    fn victim(&self, priority: Priority, now_ns: u64) -> Option<(Key, Priority)> {
+        let rank = |entry: &Entry<T>| {
+            let is_left =
+                entry.priority != Priority::Awaited && now_ns - entry.used_ns > self.pause_ns;
+            if is_left { Priority::Passed } else { entry.priority }
+        };
+        let ready = self.entries.iter().filter(|(_, entry)| !entry.is_loading());
+        let lower = ready.filter(|(_, entry)| rank(entry) < priority.min(Priority::Begun));
+        let (key, entry) = lower.min_by_key(|(_, it)| (rank(it), it.priority, it.used_ns))?;
+        assert!(entry.priority != Priority::Awaited, "what a reader waits for stays");
+        Some((*key, rank(entry)))
     }
 
     /// Ends a download. Without `content`, the next reader tries again.
@@ -124,7 +154,17 @@ impl<T: Clone> Cache<T> {
     pub(super) fn expire(&mut self, now_ns: u64) {
         self.entries.retain(|_, entry| match entry.content {
             Content::Loading => true,
-            Content::Ready(_) => u128::from(now_ns - entry.used_ns) < TIER_CACHE_IDLE.as_nanos(),
+            Content::Ready(_) => {
+                let idle = std::time::Duration::from_nanos(now_ns - entry.used_ns);
+                if idle >= TIER_CACHE_IDLE {
+                    entry.priority = entry.priority.min(Priority::Expected);
+                }
+                idle < if entry.priority == Priority::Passed {
+                    TIER_CACHE_IDLE
+                } else {
+                    TIER_CACHE_IDLE_MAX
+                }
+            }
             Content::Corrupt => now_ns - entry.used_ns < 1_000_000_000,
         });
         self.used_bytes = self.entries.values().map(|entry| entry.bytes).sum();
@@ -145,7 +185,7 @@ mod tests {
     #[test]
     fn awaited_blocks_displace_read_ahead_but_not_each_other() {
         let mut cache = Cache::default();
-        cache.set_budget(4 * UNIT);
+        cache.set_budget(4 * UNIT, 0);
         let mut load = |number, priority| {
             let is_admitted = cache.admit(key(number), UNIT, priority, 0);
             is_admitted.then(|| cache.finish(&key(number), Some(Content::Ready(())), 0)).is_some()
@@ -155,14 +195,27 @@ mod tests {
         assert_eq!(cache.used_bytes(), 4 * UNIT);
         cache.lower(&key(4), Passed);
         assert!(cache.admit(key(8), UNIT, Awaited, 0));
-        cache.expire(60_000_000_000);
+        cache.expire(600_000_000_000);
         assert_eq!(cache.used_bytes(), UNIT, "only the download is left");
+    }
+
+    #[test]
+    fn a_block_that_is_half_read_stays_until_its_reader_pauses() {
+        let mut cache = Cache::default();
+        cache.set_budget(UNIT, 100);
+        assert!(cache.admit(key(0), UNIT, Awaited, 0));
+        cache.finish(&key(0), Some(Content::Ready(())), 0);
+        cache.lower(&key(0), Begun);
+        assert!(!cache.admit(key(1), UNIT, Awaited, 100));
+        cache.expire(12_000_000_000);
+        assert_eq!(cache.used_bytes(), UNIT, "nothing needs its place");
+        assert!(cache.admit(key(1), UNIT, Awaited, 12_000_000_000));
     }
 
     #[test]
     fn a_block_beyond_the_budget_is_admitted_alone() {
         let mut cache = Cache::<()>::default();
-        cache.set_budget(UNIT);
+        cache.set_budget(UNIT, 0);
         assert!(!cache.admit(key(0), 9 * UNIT, Expected, 0));
         assert!(cache.admit(key(0), 9 * UNIT, Awaited, 0));
         assert!(!cache.admit(key(1), UNIT, Awaited, 0));

@@ -12,8 +12,8 @@ use crate::{
     error::{Error, Kind, Result},
     io::{Env, buf::Slice},
     limits::TIER_CHECK_INTERVAL,
-    tier::{Block, Folder, Index, Name, ObjectKind, Range},
-    types::TopicPartition,
+    tier::{Block, Folder, Index, Manifest, Name, ObjectKind, Range},
+    types::{Offset, TopicPartition},
 };
 
 type CacheOf<E, T> = fn(&RemoteShared<E>) -> &RefCell<Cache<T>>;
@@ -39,6 +39,28 @@ impl<'a, E: Env> Downloads<'a, E> {
         self.key(range.id.object(ObjectKind::Part, block.part), block.position)
     }
 
+    /// `manifest`, or its page if that has the range with `offset`.
+    pub(super) fn ranges(
+        &self,
+        manifest: &Rc<Manifest>,
+        offset: Offset,
+        priority: Priority,
+    ) -> Content<Rc<Manifest>> {
+        let Some(&entry) = manifest.ranges_from(offset).first().filter(|it| it.is_page) else {
+            return Content::Ready(manifest.clone());
+        };
+        let key = self.key(entry.index_name(), 0);
+        let page =
+            self.get(RemoteShared::pages, key, 2 * entry.index_bytes as usize, priority, || {
+                let (folder, manifest) = (self.folder.clone(), manifest.clone());
+                async move { folder.page(&manifest, &entry).await.map(Rc::new) }
+            });
+        if matches!(page, Content::Ready(_)) {
+            self.shared.pages().borrow_mut().lower(&key, Priority::Expected);
+        }
+        page
+    }
+
     pub(super) fn index(&self, range: &Range, priority: Priority) -> Content<Rc<Index>> {
         let (key, bytes) = (self.key(range.index_name(), 0), 2 * range.index_bytes as usize);
         self.get(RemoteShared::indexes, key, bytes, priority, || {
@@ -59,7 +81,11 @@ impl<'a, E: Env> Downloads<'a, E> {
     pub(super) fn release(&self, range: &Range, block: &Block, priority: Priority) {
         let (shared, index) = (self.shared, self.key(range.index_name(), 0));
         shared.blocks().borrow_mut().lower(&self.block_key(range, block), priority);
-        let of_index = if block.end == range.end { priority } else { Priority::Expected };
+        let of_index = if block.end == range.end {
+            priority.min(Priority::Expected)
+        } else {
+            Priority::Expected
+        };
         shared.indexes().borrow_mut().lower(&index, of_index);
         shared.wake_starved();
     }
@@ -155,8 +181,9 @@ impl<E: Env> Download<E> {
     /// Has the leader read the manifest again, if its own still lists the dropped object.
     fn doubt(&self, name: Name) {
         let is_stale = self.remote.manifest().is_some_and(|manifest| manifest.lists(name));
-        if is_stale && self.remote.standing() == Standing::Claimed {
+        if is_stale && matches!(self.remote.standing(), Standing::Claimed | Standing::Reading) {
             self.remote.set_standing(Standing::Doubted);
+            self.remote.wake();
         }
     }
 }

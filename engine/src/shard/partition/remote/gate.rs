@@ -1,13 +1,40 @@
 //! When a replica must read the bucket before it leads or follows.
 
-use super::{Restart, TieredLog};
+use super::{LeaderStart, Restart, TieredLog};
 use crate::{
+    fields::Fields,
     group::OFFSETS_TOPIC,
     io::Env,
+    log::Format,
     meta::Image,
     planted::{AnyBug, is_planted},
-    types::{LeaderEpoch, Offset},
+    types::{LeaderEpoch, Offset, TierId},
 };
+
+const AGREEMENT_FORMAT: Format = Format { magic: *b"MRTA", version: 1 };
+
+/// A log that agrees with the bucket, but has no record that proves it. A file in its directory
+/// does, so that an idle partition does not need the bucket at each startup or election.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::shard) struct Agreement {
+    tier: TierId,
+    log_end: Offset,
+    /// The epoch of the last unclean election, or -1.
+    unclean_epoch: LeaderEpoch,
+}
+
+impl Agreement {
+    pub(in crate::shard) fn encode(self) -> Vec<u8> {
+        let (end, epoch) = (self.log_end.0.to_be_bytes(), self.unclean_epoch.0.to_be_bytes());
+        AGREEMENT_FORMAT.encode(&[&self.tier.0[..], &end, &epoch].concat())
+    }
+
+    pub(in crate::shard) fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut fields = Fields::new(AGREEMENT_FORMAT.decode(bytes)?);
+        let (tier, log_end) = (TierId(fields.array()?), Offset(fields.i64()?));
+        Some(Self { tier, log_end, unclean_epoch: LeaderEpoch(fields.i32()?) })
+    }
+}
 
 /// Keeps a replica from leading or following until it has read the bucket.
 pub(in crate::shard) struct Gate<'a, E: Env>(TieredLog<'a, E>);
@@ -20,7 +47,14 @@ impl<'a, E: Env> Gate<'a, E> {
     /// Whether the bucket may have records that this log lacks, because of an unclean election or
     /// a restore (rule 5). A log with a record from since then comes from a leader that has looked.
     pub(in crate::shard) fn awaits_bucket(&self, image: &Image) -> bool {
-        let Some(tier) = image.ready_tier(self.0.id) else { return false };
+        let [unclean, restored] = self.doubts(image);
+        unclean.max(restored) > self.0.state.reconciled.get()
+            && !is_planted(AnyBug::IgnoreBucketAfterUncleanElection)
+    }
+
+    /// The leader epochs of an unclean election and of a restore that the log has no proof of.
+    fn doubts(&self, image: &Image) -> [Option<LeaderEpoch>; 2] {
+        let Some(tier) = image.ready_tier(self.0.id) else { return [None; 2] };
         let state =
             image.topic_by_id(self.0.id.topic).and_then(|it| it.partition(self.0.id.partition));
         let (log, end) = (self.0.log(), tier.restored_end(self.0.id.partition));
@@ -31,9 +65,50 @@ impl<'a, E: Env> Gate<'a, E> {
         let is_incomplete = log.offsets().log_end() < end
             || log.first_open_transaction().is_some_and(|first| first < end)
             || (&*tier.topic == OFFSETS_TOPIC && end > Offset(0) && is_new(&tier.first_epoch));
-        let restored = Some(tier.first_epoch).filter(|_| is_incomplete);
-        unclean.max(restored) > self.0.state.reconciled.get()
-            && !is_planted(AnyBug::IgnoreBucketAfterUncleanElection)
+        [unclean, Some(tier.first_epoch).filter(|_| is_incomplete)]
+    }
+
+    /// What the directory must say for this log to lead without a look at the bucket. `None` if the
+    /// log needs no such proof, or if none would do.
+    pub(in crate::shard) fn agreement(&self) -> Option<Agreement> {
+        let tier = self.0.remote().filter(|_| !self.0.is_read_only())?.tier.id;
+        let [unclean, restored] = self.doubts(&self.0.context().image());
+        let may_be_lost = !self.0.replica.is_replicated() && self.is_log_empty();
+        let (log_end, unclean_epoch) =
+            (self.0.log().offsets().log_end(), unclean.unwrap_or(LeaderEpoch(-1)));
+        (restored.is_none() && (unclean.is_some() || may_be_lost)).then_some(Agreement {
+            tier,
+            log_end,
+            unclean_epoch,
+        })
+    }
+
+    /// As [`Gate::agreement`], unless that has been noted already.
+    pub(in crate::shard) fn unnoted_agreement(&self) -> Option<Agreement> {
+        let noted = self.0.remote()?.noted.get();
+        self.agreement().filter(|it| Some(*it) != noted)
+    }
+
+    pub(in crate::shard) fn set_noted(&self, agreement: Agreement) {
+        self.0.remote().inspect(|remote| remote.noted.set(Some(agreement)));
+    }
+
+    /// Whether a follower may delete the records below its leader's `start`. Replicas can start at
+    /// different offsets when tiering is turned on, so the bucket may lack records that only this
+    /// one has. The first start of each leader is therefore compared with the manifest.
+    pub(in crate::shard) fn may_adopt(&self, start: Offset) -> bool {
+        let Some(remote) = self.0.remote_records().filter(|_| self.0.has_bucket()) else {
+            return true;
+        };
+        if remote.leader_start.get() == LeaderStart::Unknown {
+            let is_ahead = start > self.0.log().offsets().log_start();
+            match is_ahead && !is_planted(AnyBug::AdoptStartBeyondBucket) {
+                true => remote.leader_start.set(LeaderStart::Unchecked(start)),
+                false => remote.trust_leader_start(),
+            }
+            self.0.shared.wake();
+        }
+        remote.leader_start.get() == LeaderStart::Trusted
     }
 
     /// Keeps a single node from serving a log that was just opened, if it must look at the bucket

@@ -6,7 +6,7 @@
 
 mod cache;
 mod downloads;
-mod gate;
+pub(in crate::shard) mod gate;
 pub(in crate::shard) mod reads;
 mod retention;
 pub(in crate::shard) mod search;
@@ -22,6 +22,7 @@ use std::{
 use self::{gate::Gate, retention::Retention, search::Search, shared::RemoteShared};
 use super::append_pause::AppendPause;
 use crate::{
+    error::Error,
     io::{Env, race},
     limits::TIER_REQUEST_WAIT,
     log::{Event, Log},
@@ -41,6 +42,8 @@ pub(in crate::shard) enum Standing {
     Unclaimed,
     /// It has claimed a manifest that matches its log.
     Claimed,
+    /// It may not change the bucket, and has only read the manifest.
+    Reading,
     /// A download has found that another leader has changed the manifest.
     Doubted,
     /// Its last attempt has failed.
@@ -58,12 +61,30 @@ enum Restart {
     Ready(Offset, Option<Vec<u8>>),
 }
 
+/// What a follower knows about its leader's log start (rule 4).
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum LeaderStart {
+    #[default]
+    Unknown,
+    /// It is ahead of this replica's, and may be ahead of the bucket's end.
+    Unchecked(Offset),
+    /// Adopting it loses nothing, and the leader moves it only as far as the bucket allows.
+    Trusted,
+}
+
 /// One partition's tier during one leader epoch.
 pub(in crate::shard) struct Remote {
     tier: Arc<Tier>,
     epoch: LeaderEpoch,
     known: RefCell<Option<Known>>,
     standing: Cell<Standing>,
+    /// The end of the last manifest that was claimed, unless something has cast doubt on it.
+    uploaded_end: Cell<Offset>,
+    /// Why its task keeps failing.
+    problem: RefCell<Option<Error>>,
+    leader_start: Cell<LeaderStart>,
+    /// What this replica's directory was last told about the bucket.
+    noted: Cell<Option<gate::Agreement>>,
     /// The offset below which a client has asked for deletion.
     wanted_start: Cell<Offset>,
     restart: RefCell<Restart>,
@@ -78,11 +99,16 @@ impl Remote {
     fn new(tier: Arc<Tier>, epoch: LeaderEpoch) -> Self {
         let (known, standing, wanted_start, restart, read_ends) = Default::default();
         let (has_task, has_work, changed) = Default::default();
+        let (uploaded_end, problem, leader_start, noted) = Default::default();
         Self {
             tier,
             epoch,
             known,
             standing,
+            uploaded_end,
+            problem,
+            leader_start,
+            noted,
             wanted_start,
             restart,
             read_ends,
@@ -110,6 +136,36 @@ impl Remote {
 
     pub(in crate::shard) fn set_standing(&self, standing: Standing) {
         self.standing.set(standing);
+    }
+
+    /// Lets local retention delete the records below `end`.
+    pub(in crate::shard) fn set_uploaded_end(&self, end: Offset) {
+        self.uploaded_end.set(end);
+    }
+
+    pub(in crate::shard) fn problem(&self) -> Option<Error> {
+        self.problem.borrow().clone()
+    }
+
+    pub(in crate::shard) fn set_problem(&self, problem: Option<Error>) {
+        self.problem.replace(problem);
+    }
+
+    /// The log start of its leader, while this follower may not adopt it.
+    pub(in crate::shard) fn unchecked_leader_start(&self) -> Option<Offset> {
+        match self.leader_start.get() {
+            LeaderStart::Unchecked(start) => Some(start),
+            LeaderStart::Unknown | LeaderStart::Trusted => None,
+        }
+    }
+
+    pub(in crate::shard) fn trust_leader_start(&self) {
+        self.leader_start.set(LeaderStart::Trusted);
+    }
+
+    /// Has its task look for work now.
+    pub(in crate::shard) fn wake(&self) {
+        self.has_work.fire();
     }
 
     pub(in crate::shard) fn wanted_start(&self) -> Offset {
@@ -210,6 +266,10 @@ impl<'a, E: Env> TieredLog<'a, E> {
 
     fn log(&self) -> Rc<Log<E>> {
         self.replica.log()
+    }
+
+    fn is_read_only(&self) -> bool {
+        self.context().image().config().tier().is_some_and(|it| it.is_read_only)
     }
 
     fn has_bucket(&self) -> bool {

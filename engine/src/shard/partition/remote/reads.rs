@@ -9,14 +9,13 @@ use super::{
     downloads::Downloads,
 };
 use crate::{
-    batch::Header,
     io::{
         Env,
         buf::{Chain, Slice},
     },
     limits::TIER_READ_AHEAD_BLOCKS,
     log::AbortedIndex,
-    tier::{Index, Manifest, Range},
+    tier::{Index, Manifest, Range, batches_of},
     types::Offset,
 };
 
@@ -32,12 +31,6 @@ pub(in crate::shard) enum RemoteRead {
     Corrupt,
     /// The bucket has no record before this offset, from which the local log is to be read.
     Local(Offset),
-}
-
-/// The batches of a verified block, each with its position.
-pub(in crate::shard) fn batches_of(block: &[u8]) -> impl Iterator<Item = (usize, Header)> {
-    let header_at = |at: usize| Some((at, Header::from_prefix(block.get(at..)?)?));
-    std::iter::successors(header_at(0), move |(at, header)| header_at(at + header.size_bytes()))
 }
 
 /// One read so far.
@@ -96,6 +89,8 @@ impl<E: Env> TieredLog<'_, E> {
             return RemoteRead::Local(from);
         }
         let downloads = Downloads::new(self, &remote, &folder);
+        // The cluster that owns the bucket goes on, with other records than this one may get.
+        let up_to = if self.is_read_only() { up_to.min(local) } else { up_to };
         let mut read = Gathering { next: from, up_to, max_bytes, batches: Chain::new(), is_trial };
         let result = gather(&downloads, &manifest, local, &mut read);
         if matches!(result, RemoteRead::Ready(..)) && !is_trial {
@@ -119,14 +114,19 @@ impl Remote {
 /// A result has the batches of only one range, whose index has their aborted transactions.
 fn gather<E: Env>(
     downloads: &Downloads<'_, E>,
-    manifest: &Manifest,
+    manifest: &Rc<Manifest>,
     local: Offset,
     read: &mut Gathering,
 ) -> RemoteRead {
-    for range in manifest.ranges_from(read.next) {
-        if read.next >= local {
-            break;
-        }
+    while read.next < local {
+        let ranges = match downloads.ranges(manifest, read.next, Priority::Awaited) {
+            Content::Ready(ranges) => ranges,
+            Content::Loading => return RemoteRead::Pending,
+            Content::Corrupt => return RemoteRead::Corrupt,
+        };
+        // A manifest that ends before the local log lacks records, which must not be skipped.
+        let Some(range) = ranges.ranges_from(read.next).first() else { return RemoteRead::Corrupt };
+        assert!(!range.is_page, "a page has no pages");
         let index = match downloads.index(range, Priority::Awaited) {
             Content::Ready(index) => index,
             Content::Loading => return RemoteRead::Pending,
@@ -142,8 +142,7 @@ fn gather<E: Env>(
         }
         read.next = range.end;
     }
-    // A manifest that ends before the local log has lost records, which must not be skipped.
-    if read.next >= local { RemoteRead::Local(read.next) } else { RemoteRead::Corrupt }
+    RemoteRead::Local(read.next)
 }
 
 /// Returns why it has stopped before the end of the range.
@@ -164,7 +163,7 @@ fn gather_range<E: Env>(
             downloads.release(
                 range,
                 block,
-                if is_through { Priority::Passed } else { Priority::Expected },
+                if is_through { Priority::Passed } else { Priority::Begun },
             );
         }
         if !is_through {
@@ -177,15 +176,16 @@ fn gather_range<E: Env>(
 /// Starts the downloads of the first `blocks` that have `offsets`.
 fn read_ahead<E: Env>(
     downloads: &Downloads<'_, E>,
-    manifest: &Manifest,
+    manifest: &Rc<Manifest>,
     offsets: std::ops::Range<Offset>,
     mut blocks: usize,
 ) {
     let mut next = offsets.start;
-    for range in manifest.ranges_from(next) {
-        if blocks == 0 || next >= offsets.end {
+    while blocks > 0 && next < offsets.end {
+        let Content::Ready(ranges) = downloads.ranges(manifest, next, Priority::Expected) else {
             return;
-        }
+        };
+        let Some(range) = ranges.ranges_from(next).first() else { return };
         let Content::Ready(index) = downloads.index(range, Priority::Expected) else {
             (next, blocks) = (range.end, blocks.saturating_sub(range.blocks_at_most()));
             continue;
@@ -196,5 +196,6 @@ fn read_ahead<E: Env>(
             }
             (next, blocks) = (block.end, blocks - 1);
         }
+        next = range.end;
     }
 }

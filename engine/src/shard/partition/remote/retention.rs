@@ -1,6 +1,6 @@
 //! Which records of a tiered partition are due for upload, and which may be deleted where.
 
-use super::{Standing, TieredLog};
+use super::{TieredLog, shared::Access};
 use crate::{
     config::{Limits, TierSettings},
     error::{Error, Kind, Result},
@@ -107,10 +107,10 @@ impl<'a, E: Env> Retention<'a, E> {
         }
         let Limits { ms, bytes } =
             if self.0.replica.leads() { settings.local_retention } else { Limits::default() };
-        let manifest = remote.manifest().filter(|_| remote.standing() == Standing::Claimed);
         let below = match is_planted(AnyBug::DeleteBeforeUpload) {
             true => log.offsets().log_end(),
-            false => manifest.map_or(Offset(0), |manifest| manifest.end()),
+            false if self.0.shared.writer().is_some() => remote.uploaded_end.get(),
+            false => Offset(0),
         };
         let [ms, bytes] = [ms, bytes].map(|it| it.map_or(-1, u64::cast_signed));
         log.apply_local_retention(now_ms, LocalRetention { ms, bytes, below }).await
@@ -120,7 +120,9 @@ impl<'a, E: Env> Retention<'a, E> {
     /// gets a head start, because all of it is uploaded again if compaction passes its end.
     pub(in crate::shard) fn delays_compaction(&self) -> bool {
         let Some(remote) = self.0.remote() else { return false };
-        let is_uploading = self.0.replica.leads() && remote.standing() != Standing::Failing;
+        let is_uploading = self.0.replica.leads()
+            && remote.problem.borrow().is_none()
+            && self.0.shared.access() != Access::Denied;
         let is_recent = |segment: &SegmentSpan| {
             let since_ms = self.0.log().guarded_wall_ms().saturating_sub(TIER_HEAD_START_MS);
             segment.rolled_ms.is_some_and(|rolled_ms| rolled_ms > since_ms)

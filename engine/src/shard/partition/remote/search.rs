@@ -6,14 +6,13 @@ use super::{
     Remote, TieredLog,
     cache::{Content, Priority},
     downloads::Downloads,
-    reads::batches_of,
 };
 use crate::{
     batch::TimestampedOffset,
     io::{Env, race},
     limits::TIER_REQUEST_WAIT,
     shard::{failure::Failure, values::tier::TierOffset},
-    tier::{Manifest, Range},
+    tier::{Manifest, Range, batches_of},
     types::{LeaderEpoch, Offset},
 };
 
@@ -129,18 +128,37 @@ impl<'a, E: Env> Search<'a, E> {
         let (start, downloads) = (manifest.start(), Downloads::new(&self.0, &remote, &folder));
         let ranges = &manifest.ranges()[..manifest.ranges().partition_point(|it| it.base < local)];
         let Some(ms) = choose(ranges).filter(|_| start < local) else { return Ok(None) };
-        for range in ranges.iter().filter(|range| range.max_timestamp_ms >= ms) {
-            let index = self.downloaded(|| downloads.index(range, Priority::Awaited)).await?;
-            downloads.release_index(range);
-            for block in index.blocks_from(start).iter().filter(|it| it.max_timestamp_ms >= ms) {
-                let bytes =
-                    self.downloaded(|| downloads.block(range, block, Priority::Awaited)).await?;
-                downloads.release(range, block, Priority::Expected);
-                for (at, header) in batches_of(&bytes).filter(|it| it.1.max_timestamp_ms >= ms) {
-                    let batch = bytes.sub(at..at + header.size_bytes()).into();
-                    if let Some(record) = self.0.log().search_batch(&batch, start, ms).await {
-                        return Ok(Some((record, known(header.partition_leader_epoch))));
-                    }
+        for entry in ranges.iter().filter(|entry| entry.max_timestamp_ms >= ms) {
+            let opened = || downloads.ranges(&manifest, entry.base, Priority::Awaited);
+            let opened = self.downloaded(opened).await?;
+            let inside = opened.ranges_from(entry.base).iter();
+            let inside = inside.take_while(|range| range.base < entry.end.min(local));
+            for range in inside.filter(|range| range.max_timestamp_ms >= ms) {
+                if let Some(hit) = self.search_range(&downloads, range, start, ms).await? {
+                    return Ok(Some(hit));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    async fn search_range(
+        &self,
+        downloads: &Downloads<'_, E>,
+        range: &Range,
+        start: Offset,
+        ms: i64,
+    ) -> Result<Option<Hit>, Failure> {
+        let index = self.downloaded(|| downloads.index(range, Priority::Awaited)).await?;
+        downloads.release_index(range);
+        for block in index.blocks_from(start).iter().filter(|it| it.max_timestamp_ms >= ms) {
+            let bytes =
+                self.downloaded(|| downloads.block(range, block, Priority::Awaited)).await?;
+            downloads.release(range, block, Priority::Expected);
+            for (at, header) in batches_of(&bytes).filter(|it| it.1.max_timestamp_ms >= ms) {
+                let batch = bytes.sub(at..at + header.size_bytes()).into();
+                if let Some(record) = self.0.log().search_batch(&batch, start, ms).await {
+                    return Ok(Some((record, known(header.partition_leader_epoch))));
                 }
             }
         }

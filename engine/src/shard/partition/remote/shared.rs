@@ -15,8 +15,8 @@ use crate::{
     log::Event,
     notice::{Level, RateLimit},
     shard::{context::Context, sync::signal::Signal, values::tier::TierActivity},
-    tier::Index,
-    types::TopicPartition,
+    tier::{Index, Manifest},
+    types::{TierId, TierProblem, TopicPartition},
 };
 
 /// Spreads transfers over time.
@@ -38,6 +38,25 @@ impl Pacer {
     }
 }
 
+/// Whether a broker may change the bucket (rule 8).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::shard) enum Access {
+    /// It is still finding out.
+    #[default]
+    Checking,
+    /// It may, as long as its cluster has this root tier.
+    Granted(TierId),
+    Denied,
+}
+
+/// The tasks that work for a whole broker. They run on its first shard.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::shard) enum Task {
+    Guard,
+    Janitor,
+    Deletions,
+}
+
 /// The readers of a shard's partitions.
 pub(in crate::shard) trait Readers {
     /// Has those that wait for this partition read again, if it is open.
@@ -50,7 +69,11 @@ pub(in crate::shard) struct RemoteShared<E: Env> {
     readers: Weak<dyn Readers>,
     blocks: RefCell<Cache<Slice>>,
     indexes: RefCell<Cache<Rc<Index>>>,
+    pages: RefCell<Cache<Rc<Manifest>>>,
     fetch_pacer: Pacer,
+    access: Cell<Access>,
+    /// What keeps each [`Task`] from its work.
+    problems: RefCell<[Option<(TierProblem, String)>; 3]>,
     changed: Event,
     /// The partitions whose readers wait for memory.
     starved: RefCell<BTreeSet<TopicPartition>>,
@@ -66,7 +89,10 @@ impl<E: Env> RemoteShared<E> {
             readers,
             blocks: RefCell::default(),
             indexes: RefCell::default(),
+            pages: RefCell::default(),
             fetch_pacer: Pacer::default(),
+            access: Cell::default(),
+            problems: RefCell::default(),
             changed: Event::default(),
             starved: RefCell::default(),
             has_news: Signal::default(),
@@ -87,6 +113,32 @@ impl<E: Env> RemoteShared<E> {
         &self.indexes
     }
 
+    pub(super) fn pages(&self) -> &RefCell<Cache<Rc<Manifest>>> {
+        &self.pages
+    }
+
+    pub(in crate::shard) fn access(&self) -> Access {
+        self.access.get()
+    }
+
+    pub(in crate::shard) fn set_access(&self, access: Access) {
+        self.access.set(access);
+    }
+
+    /// The ID that this cluster writes into manifests, if this broker may change the bucket.
+    pub(in crate::shard) fn writer(&self) -> Option<TierId> {
+        let root = self.context.image().root_tier().map(|root| root.id);
+        root.filter(|id| self.access.get() == Access::Granted(*id))
+    }
+
+    pub(in crate::shard) fn set_problem(&self, task: Task, problem: Option<(TierProblem, String)>) {
+        self.problems.borrow_mut()[task as usize] = problem;
+    }
+
+    pub(in crate::shard) fn problems(&self) -> Vec<(TierProblem, String)> {
+        self.problems.borrow().iter().flatten().cloned().collect()
+    }
+
     /// Notified when a download ends, or when memory may have become free.
     pub(super) fn changed(&self) -> &Event {
         &self.changed
@@ -99,10 +151,12 @@ impl<E: Env> RemoteShared<E> {
         self.fetch_pacer.wait(context.env(), bytes, rate / context.postbox().shards()).await;
     }
 
-    /// Gives an eighth of `bytes` to indexes, and the rest to blocks.
-    pub(in crate::shard) fn set_budget(&self, bytes: usize) {
-        self.indexes.borrow_mut().set_budget(bytes / 8);
-        self.blocks.borrow_mut().set_budget(bytes - bytes / 8);
+    /// Divides `bytes` among indexes, pages and blocks. A reader may `pause` between two reads.
+    pub(in crate::shard) fn set_budget(&self, bytes: usize, pause: Duration) {
+        let pause_ns = u64::try_from(pause.as_nanos()).expect("it is seconds");
+        self.indexes.borrow_mut().set_budget(bytes / 8, pause_ns);
+        self.pages.borrow_mut().set_budget(bytes / 64, pause_ns);
+        self.blocks.borrow_mut().set_budget(bytes - bytes / 8 - bytes / 64, pause_ns);
     }
 
     /// Has the shard look for partitions that need a task.
@@ -116,8 +170,18 @@ impl<E: Env> RemoteShared<E> {
     }
 
     pub(in crate::shard) fn activity(&self) -> TierActivity {
-        let cached = self.blocks.borrow().used_bytes() + self.indexes.borrow().used_bytes();
-        TierActivity { cached_bytes: cached as u64, ..self.activity.get() }
+        let cached = self.blocks.borrow().used_bytes()
+            + self.indexes.borrow().used_bytes()
+            + self.pages.borrow().used_bytes();
+        let problems = self.problems.borrow();
+        let has = |problem| problems.iter().flatten().any(|it| it.0 == problem);
+        TierActivity {
+            cached_bytes: cached as u64,
+            is_store_failing: has(TierProblem::StoreFailing) || has(TierProblem::StoreUnsafe),
+            is_locked_out: has(TierProblem::LockedOut),
+            is_backup_stalled: problems.iter().any(Option::is_some),
+            ..self.activity.get()
+        }
     }
 
     pub(in crate::shard) fn count(&self, change: impl FnOnce(&mut TierActivity)) {
@@ -137,7 +201,7 @@ impl<E: Env> RemoteShared<E> {
             it.failures += 1;
             it.corrupt_objects += u64::from(is_corrupt);
         });
-        let (level, advice) = match is_corrupt {
+        let (level, advice) = match is_corrupt || error.kind() == Kind::Invalid {
             true => (Level::Error, "; see \"Faults\" in docs/tiered-storage.md"),
             false => (Level::Warn, ""),
         };
@@ -151,6 +215,7 @@ impl<E: Env> RemoteShared<E> {
         let now_ns = self.context.env().monotonic_ns();
         self.blocks.borrow_mut().expire(now_ns);
         self.indexes.borrow_mut().expire(now_ns);
+        self.pages.borrow_mut().expire(now_ns);
         self.wake_starved();
     }
 

@@ -10,7 +10,7 @@ use millrace_engine::{
     },
     meta::{Command, ConfigResource, PartitionState},
     tier::{self, Backup, Verification},
-    types::{Offset, TopicPartition},
+    types::{Offset, PartitionIndex, TopicPartition},
 };
 
 pub use self::faults::TierFault;
@@ -169,8 +169,24 @@ impl World {
             if self.now_ms > end_ms {
                 return Err(format!("{LIVENESS}: the bucket has leftovers: {found:?}"));
             }
+            if self.has_passing_gap() {
+                self.toggle_passing_topic();
+            }
             self.run_at_most(500, |_| false)?;
         }
+    }
+
+    /// Whether a replica of the passing topic starts after the end of the bucket, because the one
+    /// that had begun its first upload is gone or may not go on. That needs an operator.
+    fn has_passing_gap(&self) -> bool {
+        let Some(topic) = self.image.as_ref().and_then(|it| it.topic(PASSING_TOPIC)) else {
+            return false;
+        };
+        let id = TopicPartition { topic: topic.id, partition: PartitionIndex(0) };
+        let logs = self.machines.iter().filter_map(|it| it.log_of(id));
+        let start = logs.map(|log| log.offsets().log_start().0).max();
+        let manifests = self.tiers().store.objects().manifests_of(PASSING_TOPIC);
+        matches!(manifests[..], [(_, end)] if start > Some(end))
     }
 
     /// The bucket has everything by now, so the new cluster must have the same history. Its
