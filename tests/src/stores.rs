@@ -9,6 +9,7 @@ use std::{
     process::{Child, Command},
     sync::{Arc, Mutex},
     thread,
+    time::{Duration, Instant},
 };
 
 use tempfile::TempDir;
@@ -151,11 +152,38 @@ pub enum Behaviour {
     Refusing,
     /// It reads requests and never responds.
     Hung,
+    /// It refuses bodies above 1 MiB, as nginx does by default.
+    SmallBodies,
+    /// It refuses DELETE.
+    NoDeletion,
+    /// It compares `If-Match` with the ETag without its quotes, as Ceph does.
+    UnquotedTags,
+    /// It takes one write per second and key, as R2 does.
+    OneWritePerSecond,
+    /// It wants a checksum with each upload, as a bucket with Object Lock does.
+    ObjectLock,
+    /// It lets `If-Match` create a missing object, as MinIO did.
+    CreatesOnMatch,
+    /// It ignores S3's conditions, as Google's XML API does.
+    NoConditions,
+    /// It wants the header of server-side encryption, as a bucket policy can.
+    EncryptedOnly,
+}
+
+/// What a [`Mock`] has seen.
+#[derive(Clone, Debug, Default)]
+pub struct Traffic {
+    /// The bytes of parts that it has sent.
+    pub part_bytes: usize,
+    /// The headers of the last request.
+    pub headers: BTreeMap<String, String>,
 }
 
 #[derive(Default)]
 struct Objects {
     behaviour: Behaviour,
+    traffic: Traffic,
+    written: BTreeMap<String, Instant>,
     /// Each object with its ETag, and the ETag before that.
     all: BTreeMap<String, (Vec<u8>, [String; 2])>,
 }
@@ -200,6 +228,18 @@ impl Mock {
         settings(format!("http://127.0.0.1:{}", self.port))
     }
 
+    /// What it has seen so far.
+    #[must_use]
+    pub fn traffic(&self) -> Traffic {
+        self.objects.lock().expect("no panic").traffic.clone()
+    }
+
+    /// The keys of its objects.
+    #[must_use]
+    pub fn keys(&self) -> Vec<String> {
+        self.objects.lock().expect("no panic").all.keys().cloned().collect()
+    }
+
     /// Changes how it responds. A hung request's connection is closed when that ends.
     pub fn behave(&self, behaviour: Behaviour) {
         self.objects.lock().expect("no panic").behaviour = behaviour;
@@ -240,8 +280,110 @@ fn read_request(reader: &mut BufReader<&TcpStream>) -> Option<Request> {
     Some(Request { method, path, query, headers, body })
 }
 
+/// Stands for a key that can only read: it passes GET requests on to a store, and notes all others.
+pub struct ReadOnlyProxy {
+    settings: Settings,
+    writes: Arc<Mutex<Vec<String>>>,
+}
+
+impl ReadOnlyProxy {
+    /// Serves on a free port until the process ends. `store` must use HTTP.
+    #[must_use]
+    pub fn start(store: &Settings) -> Self {
+        let endpoint = store.iter().find_map(|it| it.1.strip_prefix("http://")).expect("HTTP");
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let settings = settings(format!("http://{}", listener.local_addr().expect("bound")));
+        let (proxy, endpoint) = (Self { settings, writes: Arc::default() }, endpoint.to_owned());
+        let writes = proxy.writes.clone();
+        thread::spawn(move || {
+            for socket in listener.incoming().flatten() {
+                let (endpoint, writes) = (endpoint.clone(), writes.clone());
+                thread::spawn(move || forward(&socket, &endpoint, &writes));
+            }
+        });
+        proxy
+    }
+
+    /// The settings of a broker that uses it.
+    #[must_use]
+    pub fn settings(&self) -> Settings {
+        self.settings.clone()
+    }
+
+    /// The first line of each request that it has refused.
+    #[must_use]
+    pub fn writes(&self) -> Vec<String> {
+        self.writes.lock().expect("no panic").clone()
+    }
+}
+
+fn forward(mut client: &TcpStream, endpoint: &str, writes: &Mutex<Vec<String>>) -> io::Result<()> {
+    let mut store = TcpStream::connect(endpoint)?;
+    let (mut from, mut to) = (store.try_clone()?, client.try_clone()?);
+    thread::spawn(move || io::copy(&mut from, &mut to).and(to.shutdown(std::net::Shutdown::Both)));
+    let mut lines = BufReader::new(client).lines().map_while(Result::ok);
+    while let Some(first) = lines.next() {
+        if !first.starts_with("GET ") {
+            writes.lock().expect("no panic").push(first);
+            client.write_all(b"HTTP/1.1 403 -\r\nContent-Length: 0\r\n\r\n")?;
+            break;
+        }
+        let headers: Vec<_> = lines.by_ref().take_while(|it| !it.is_empty()).collect();
+        store.write_all(format!("{first}\r\n{}\r\n\r\n", headers.join("\r\n")).as_bytes())?;
+    }
+    store.shutdown(std::net::Shutdown::Both)
+}
+
 impl Objects {
+    /// The error with which an imitated store refuses a request.
+    fn refusal(&mut self, request: &Request) -> Option<(u16, &'static str)> {
+        let lacks = |name| request.method == "PUT" && !request.headers.contains_key(name);
+        let is_recent = |at: &Instant| at.elapsed() < Duration::from_secs(1);
+        match self.behaviour {
+            Behaviour::SmallBodies if request.body.len() > 1 << 20 => Some((413, "EntityTooLarge")),
+            Behaviour::NoDeletion if request.method == "DELETE" => Some((403, "AccessDenied")),
+            Behaviour::ObjectLock if lacks("x-amz-checksum-sha256") => Some((
+                400,
+                "InvalidRequest</Code><Message>Content-MD5 OR x-amz-checksum- HTTP header is \
+                 required for Put Object requests with Object Lock parameters</Message><Code>",
+            )),
+            Behaviour::EncryptedOnly if lacks("x-amz-server-side-encryption") => {
+                Some((403, "AccessDenied"))
+            }
+            Behaviour::OneWritePerSecond if request.method != "GET" => self
+                .written
+                .get(&request.path)
+                .filter(|it| is_recent(it))
+                .map(|_| (429, "TooManyRequests")),
+            _ => None,
+        }
+    }
+
+    /// Whether the conditions of a write hold for an object with these ETags.
+    fn allows(&self, request: &Request, tags: Option<&[String; 2]>) -> bool {
+        let matches = |wanted: &String| match (self.behaviour, tags) {
+            (Behaviour::Racy, Some(tags)) => tags.contains(wanted),
+            (Behaviour::UnquotedTags, Some([tag, _])) => wanted == tag.trim_matches('"'),
+            (_, Some([tag, _])) => wanted == tag,
+            (behaviour, None) => behaviour == Behaviour::CreatesOnMatch,
+        };
+        self.behaviour == Behaviour::NoConditions
+            || (request.headers.get("if-match").is_none_or(matches)
+                && !(request.headers.contains_key("if-none-match") && tags.is_some()))
+    }
+
     fn respond(&mut self, request: Request) -> Response {
+        self.traffic.headers.clone_from(&request.headers);
+        if let Some((status, code)) = self.refusal(&request) {
+            return (status, String::new(), format!("<Error><Code>{code}</Code></Error>").into());
+        }
+        let is_part = request.path.ends_with(".part");
+        let response = self.serve(request);
+        self.traffic.part_bytes += if is_part { response.2.len() } else { 0 };
+        response
+    }
+
+    fn serve(&mut self, request: Request) -> Response {
         let status = |status| (status, String::new(), Vec::new());
         let (header, found) = (|name| request.headers.get(name), self.all.get(&request.path));
         match (request.method.as_str(), found) {
@@ -268,12 +410,10 @@ impl Objects {
             }
             ("PUT", _) => {
                 let tags = found.map(|(_, tags)| tags.clone()).unwrap_or_default();
-                let accepted = &tags[..if self.behaviour == Behaviour::Racy { 2 } else { 1 }];
-                if header("if-match").is_some_and(|tag| !accepted.contains(tag))
-                    || header("if-none-match").is_some() && found.is_some()
-                {
+                if !self.allows(&request, found.map(|(_, tags)| tags)) {
                     return status(412);
                 }
+                self.written.insert(request.path.clone(), Instant::now());
                 let tag = format!("\"{:x}\"", crc32c::crc32c(&request.body));
                 self.all.insert(request.path, (request.body, [tag.clone(), tags[0].clone()]));
                 (200, format!("ETag: {tag}\r\n"), Vec::new())

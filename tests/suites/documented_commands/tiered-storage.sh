@@ -16,14 +16,21 @@ echo "millrace.tier.url=file://$PWD/bucket" > server.properties
 run 'tier check'
 printed 'passed'
 
-kill -KILL "$old"
-wait "$old" || true
+serve drill server.properties --data-dir drill --set millrace.tier.read.only=true --set listeners=PLAINTEXT://localhost:9093
+ready drill
+run '--read-only' 's/drill:9092/localhost:9093/'
+printed '^Restored 1 topic read-only'
+prints '^1$' millrace consume events --from-beginning --max-messages 1 -b localhost:9093
+stop drill
 run '--dry-run'
 printed '^events +1 +6[0-9]{5} '
+
+kill "$old"
+wait "$old"
 serve new server.properties --data-dir new
 ready new
 run 'server.properties -b' 's/$/ --yes/'
 printed '^Restored 1 topic'
 prints '^1$' millrace consume events --from-beginning --max-messages 1
 run 'remote.storage.enable=false'
-prints '^events:0:6[0-9]{5}$' millrace offsets get events --time earliest
+prints '^events:0:700000$' millrace offsets get events --time earliest

@@ -100,4 +100,9 @@ fn the_metrics_and_the_console_show_uploads_downloads_and_an_outage() {
     {
         eventually(name, || positive(&listener, name));
     }
+    for (name, value) in [("store_failing", 1.0), ("backup_stalled", 1.0), ("locked_out", 0.0)] {
+        listener.wait_for(&format!("millrace_tier_{name}"), Some(value));
+    }
+    fs::create_dir_all(folder.path().join("bucket/.scratch")).expect("our own folder");
+    listener.wait_for("millrace_tier_locked_out", Some(1.0));
 }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use millrace_tests::{
-    kernel::Signal,
     mount::{Frozen, Mount, may_mount, may_mount_with},
     stores::{Behaviour, KEY_ID, Mock, SECRET},
     wire::{ApiKey, Connection, Reader, Writer},
@@ -16,7 +15,7 @@ use rdkafka::{
 use super::*;
 
 /// The error code and the bytes of a fetch that waits for at most `wait_ms`.
-fn fetch(broker: SocketAddr, offset: i64, wait_ms: i32) -> (ErrorCode, i32) {
+pub(super) fn fetch(broker: SocketAddr, offset: i64, wait_ms: i32) -> (ErrorCode, i32) {
     let mut body = Writer::default();
     body.i32(-1).i32(wait_ms).i32(1).i32(1 << 20).u8(0);
     body.i32(1).string(TOPIC).i32(1).i32(0).i64(offset).i32(1);
@@ -35,6 +34,8 @@ fn fetch(broker: SocketAddr, offset: i64, wait_ms: i32) -> (ErrorCode, i32) {
 fn consumer(broker: &Broker, starts: [(&str, i64); 2]) -> BaseConsumer {
     let mut config = librdkafka(&broker.bootstrap());
     config.set("group.id", "unused").set("auto.offset.reset", "error");
+    // A commit would end a poll early, without a record.
+    config.set("enable.auto.commit", "false");
     let consumer: BaseConsumer =
         config.set("fetch.wait.max.ms", "50").create().expect("a consumer");
     let mut list = TopicPartitionList::new();
@@ -157,50 +158,22 @@ fn a_lost_log_continues_from_the_bucket_and_an_older_one_stops_tiering() {
     eventually("it is logged", || broker.log().contains("differs from the bucket").then_some(()));
     assert_eq!(bucket.objects(TOPIC, ".part"), parts);
 
-    // The log waits for the bucket only for a few seconds, which a slow host may exceed.
-    eventually("the log starts at the bucket's end", || {
-        broker.stop(Signal::Terminate);
-        fs::remove_dir_all(&log).expect("our own folder");
-        broker.restart();
-        (offset(at, -1) == 10).then_some(())
-    });
+    broker.stop(Signal::Terminate);
+    fs::remove_dir_all(&log).expect("our own folder");
+    broker.restart();
     append(at, 10..11);
     assert_reads(&broker.bootstrap(), Isolation::Committed, &records(0..11));
 }
 
 #[test]
-fn uploads_continue_after_offsets_that_neither_the_log_nor_the_manifest_has() {
-    let bucket = Directory::new();
-    let mut broker = start(&bucket.settings(), &[]);
-    let at = broker.address();
-    create(at, &[]);
-    append(at, 0..5);
-    wait_until_at_least(at, LATEST_TIERED, 3);
-    let manifest = bucket.objects(TOPIC, "manifest").remove(0);
-    let older = fs::read(&manifest).expect("it is there");
-    append(at, 5..13);
-    wait_until_at_least(at, EARLIEST_LOCAL, 8);
-    broker.stop(Signal::Terminate);
-    fs::write(manifest, older).expect("our own file");
-    broker.restart();
-    wait_until_at_least(at, LATEST_TIERED, 11);
-    assert!(fetch(at, 0, 100_000).1 > 0);
-    assert_eq!(fetch(at, 4, 100_000), (ErrorCode::CorruptMessage, 0));
-    assert!(complaint(&tier(&bucket.settings(), &["verify"])).contains("1 missing or corrupt"));
-    assert_eq!(admin(at).delete_records(TOPIC, 0, 8).expect("they are deleted"), 8);
-    assert_reads(&broker.bootstrap(), Isolation::Committed, &records(8..13));
-    wait_until_tidy(&bucket.settings());
-}
-
-#[test]
-fn a_log_that_is_lost_during_an_outage_keeps_its_new_records() {
+fn a_log_that_is_lost_during_an_outage_waits_for_the_bucket() {
     let bucket = Directory::new();
     let mut broker = start(&bucket.settings(), &[]);
     let (at, away) = (broker.address(), bucket.0.path().join("away"));
     create(at, &[]);
     append(at, 0..2);
     eventually("it has a manifest", || bucket.objects(TOPIC, "manifest").pop());
-    // The manifest then has no range that could tell the two logs apart.
+    // The manifest then has no range that could tell two logs apart.
     eventually("it starts at 2", || {
         admin(at).delete_records(TOPIC, 0, 2).ok()?;
         let found = json(&tier(&bucket.settings(), &["restore", "--dry-run", "--json"]));
@@ -209,11 +182,105 @@ fn a_log_that_is_lost_during_an_outage_keeps_its_new_records() {
     broker.kill();
     fs::remove_dir_all(broker.data_dir().join("events-0")).expect("our own folder");
     fs::rename(bucket.path(), &away).expect("our own folder");
-    broker.restart();
-    append(at, 0..3);
+    for _ in 0..2 {
+        broker.restart();
+        eventually("the log waits for the bucket", || {
+            let stored = produce(at, TOPIC, (-1, 100_000), &batch((-1, -1), &[("k", "v")]));
+            assert_eq!(stored, Err(ErrorCode::NotLeaderOrFollower));
+            bucket_problems(&broker.bootstrap()).contains("events-0").then_some(())
+        });
+        broker.kill();
+    }
     fs::rename(away, bucket.path()).expect("our own folder");
-    eventually("it is logged", || broker.log().contains("differs from the bucket").then_some(()));
-    assert_reads(&broker.bootstrap(), Isolation::Committed, &records(0..3));
+    broker.restart();
+    append(at, 2..5);
+    assert_has(&broker, 2..5);
+}
+
+#[test]
+fn an_empty_log_that_has_seen_its_manifest_does_not_wait_for_the_bucket() {
+    let bucket = Directory::new();
+    let mut broker = start(&bucket.settings(), &[]);
+    create(broker.address(), &[]);
+    let file = broker.data_dir().join("events-0/bucket-agreement");
+    eventually("it has seen its manifest", || file.exists().then_some(()));
+    broker.kill();
+    fs::rename(bucket.path(), bucket.0.path().join("away")).expect("our own folder");
+    broker.restart();
+    append(broker.address(), 0..1);
+}
+
+#[test]
+fn a_store_that_refuses_large_bodies_or_deletions_shows_in_the_log_and_in_the_health() {
+    let store = Mock::start();
+    let broker = start(&store.settings(), &[]);
+    let (at, bootstrap) = (broker.address(), broker.bootstrap());
+    create(at, &[("segment.bytes", "2097152")]);
+    wait_until_at_least(at, EARLIEST_PENDING, 0);
+    store.behave(Behaviour::SmallBodies);
+    assert!(complaint(&tier(&store.settings(), &["check", "--races", "1"])).contains("413"));
+    append(at, 0..17);
+    eventually("it is logged", || broker.log().contains("EntityTooLarge").then_some(()));
+    wait_for_problem(&bootstrap, "EntityTooLarge");
+
+    store.behave(Behaviour::NoDeletion);
+    wait_for_problem(&bootstrap, "AccessDenied");
+    assert!(broker.log().contains("cannot delete objects of events-0"));
+    append(at, 17..25);
+    wait_until_at_least(at, LATEST_TIERED, 23);
+    store.behave(Behaviour::Refusing);
+    wait_for_problem(&bootstrap, "bucket_store_failing");
+    store.behave(Behaviour::Correct);
+    wait_for_health(&bootstrap);
+    wait_until_tidy(&store.settings());
+}
+
+#[test]
+fn local_retention_frees_uploaded_segments_during_an_outage() {
+    let store = Mock::start();
+    let broker = start(&store.settings(), &[]);
+    let at = broker.address();
+    create(at, &[("local.retention.bytes", "100000000")]);
+    append(at, 0..9);
+    wait_until_at_least(at, LATEST_TIERED, 7);
+    store.behave(Behaviour::Refusing);
+    append(at, 9..17);
+    let has_failed = || broker.log().contains("cannot upload to the bucket").then_some(());
+    eventually("the upload has failed", has_failed);
+    alter(at, &[("local.retention.bytes", "1")]).expect("it is valid");
+    wait_until_at_least(at, EARLIEST_LOCAL, 8);
+    assert_eq!(offset(at, EARLIEST_LOCAL), 8, "the bucket lacks the rest");
+}
+
+#[test]
+#[ignore = "long: waits for 10 s, and measures that"]
+fn all_partitions_of_one_request_share_their_wait_for_the_bucket() {
+    let store = Mock::start();
+    let mut broker = start(&store.settings(), &[("num.partitions", "200"), AT_ONCE]);
+    create(broker.address(), &[]);
+    eventually("all have manifests", || {
+        admin(broker.address())
+            .list_offset(TOPIC, 0, OffsetSpec::Timestamp(EARLIEST_PENDING))
+            .ok()?;
+        (store.keys().iter().filter(|it| it.ends_with("manifest")).count() == 200).then_some(())
+    });
+    let mut client = Connection::open(broker.address()).expect("it listens");
+    (0..200).for_each(|index| _ = client.produce(TOPIC, index, b"v").expect("it is stored"));
+    wait_until_at_least(broker.address(), LATEST_TIERED, 0);
+    broker.kill();
+    store.behave(Behaviour::Hung);
+    broker.restart();
+    offset(broker.address(), -1);
+    let mut body = Writer::default();
+    body.i32(-1).u8(0).u8(2).u8(7).bytes.extend(TOPIC.bytes());
+    body.bytes.extend([0xc9, 1]);
+    (0..200).for_each(|index| _ = body.i32(index).i32(-1).i64(LATEST_TIERED).u8(0));
+    body.u8(0).u8(0);
+    // The first byte is the empty list of tagged fields of the flexible header.
+    let (request, began) = ([&[0], &body.bytes[..]].concat(), std::time::Instant::now());
+    let mut connection = Connection::open(broker.address()).expect("it listens");
+    connection.call(ApiKey::ListOffsets, 9, &request).expect("a response");
+    assert!((9..19).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
 }
 
 /// Writes while the store takes nothing, and expects everything to arrive after `repair`.

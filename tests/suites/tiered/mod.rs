@@ -1,9 +1,14 @@
 //! Tiered storage with real brokers and clients. A directory or a small mock stands in for the
 //! bucket, except in `seaweedfs`.
 
+mod costs;
 mod deletion;
+mod drill;
 mod faults;
+mod ownership;
 mod reads;
+mod released;
+mod repairs;
 mod replicas;
 mod restore;
 mod seaweedfs;
@@ -29,6 +34,7 @@ use millrace_tests::{
     cluster::{Cluster, eventually},
     cluster_records::{Record, batch, librdkafka, produce, read_partition},
     command,
+    kernel::Signal,
     speed::TIMEOUT,
     stores::Settings,
     transactions::Isolation,
@@ -75,6 +81,14 @@ impl Directory {
 
     fn settings(&self) -> Settings {
         vec![("millrace.tier.url", format!("file://{}", self.path().display()))]
+    }
+
+    /// A copy of it, without the files that a shell's `*` leaves out.
+    fn copy(&self) -> Self {
+        let copy = Self::new();
+        copy_folder(&self.path(), &copy.path());
+        fs::remove_dir_all(copy.path().join(".scratch")).expect("our own folder");
+        copy
     }
 
     /// The objects of all topics with this name that end in `suffix`, in the order of their keys.
@@ -203,4 +217,49 @@ fn wait_until_tidy(store: &Settings) -> Value {
         let is_tidy = lists.iter().all(|name| found[name][0].is_null());
         (is_tidy && found["pending_objects"] == 0).then_some(found)
     })
+}
+
+fn copy_folder(from: &Path, to: &Path) {
+    let status = std::process::Command::new("cp").arg("-a").args([from, to]).status();
+    assert!(status.expect("cp starts").success());
+}
+
+/// A single node on a log directory that exists.
+fn start_in(data: &Path, store: &Settings, more: &[(&str, &str)]) -> Broker {
+    let options = Options { data_dir: Some(data.to_owned()), ..Options::default() }.with_shards(2);
+    Broker::start(pairs(store, more).iter().fold(options, |all, it| all.with(it.0, it.1)))
+}
+
+/// Runs a command of `millrace` against a cluster.
+fn against(bootstrap: &str, arguments: &[&str]) -> Output {
+    command::run(&[arguments, &["--bootstrap-server", bootstrap]].concat(), "")
+}
+
+/// The kinds of the bucket's problems in `cluster health`, with their messages.
+fn bucket_problems(bootstrap: &str) -> String {
+    let found = json(&against(bootstrap, &["cluster", "health", "--json"]));
+    let lines = found["problems"].as_array().expect("a list").iter();
+    let lines = lines.map(|it| format!("{} {}\n", it["kind"], it["message"]));
+    lines.filter(|line| line.starts_with("\"bucket_")).collect()
+}
+
+fn wait_for_problem(bootstrap: &str, text: &str) {
+    let what = format!("`cluster health` says {text:?}");
+    eventually(&what, || bucket_problems(bootstrap).contains(text).then_some(()));
+}
+
+fn wait_for_health(bootstrap: &str) {
+    eventually("the bucket has no problem", || bucket_problems(bootstrap).is_empty().then_some(()));
+}
+
+/// Fills [`TOPIC`] with 13 records, of which only the bucket has the first 8.
+fn fill(broker: &Broker) {
+    create(broker.address(), &[]);
+    append(broker.address(), 0..13);
+    wait_until_at_least(broker.address(), LATEST_TIERED, 11);
+    wait_until_at_least(broker.address(), EARLIEST_LOCAL, 8);
+}
+
+fn assert_has(broker: &Broker, offsets: std::ops::Range<i64>) {
+    assert_reads(&broker.bootstrap(), Isolation::Committed, &records(offsets));
 }

@@ -43,9 +43,16 @@ fn a_new_replica_starts_at_the_end_of_the_bucket_and_the_bucket_wins_an_unclean_
         (cluster.admin().fresh_metadata(None).ok()?.topics[TOPIC].partitions[0].leader == 3)
             .then_some(())
     });
-    append(three, 24..25);
     cluster.node(2).start();
     cluster.wait_for_isr(TOPIC, &[2, 3]);
+    // The partition is idle, and still needs no bucket for its next election.
+    let file = cluster.node(2).data_dir().join("events-0/bucket-agreement");
+    eventually("the follower agrees with the bucket", || file.exists().then_some(()));
+    let away = bucket.0.path().join("away");
+    fs::rename(bucket.path(), &away).expect("our own folder");
+    cluster.elect_preferred(TOPIC);
+    append(two, 24..25);
+    fs::rename(away, bucket.path()).expect("our own folder");
     assert_reads(&three.to_string(), Isolation::Committed, &records(0..25));
     wait_until_tidy(&bucket.settings());
 }
@@ -66,4 +73,42 @@ fn another_broker_backs_up_the_metadata_if_the_first_has_no_bucket() {
     eventually("it says so", || cluster.node(1).log().contains(complaint).then_some(()));
     cluster.admin().delete_topics(&[TOPIC]).expect("a response").remove(0).expect("it is deleted");
     eventually("the folder is empty", || bucket.objects(TOPIC, "").is_empty().then_some(()));
+}
+
+#[test]
+fn a_follower_uploads_the_records_that_its_new_leader_had_deleted_before_tiering_began() {
+    const RATE: &str = "remote.log.manager.copy.max.bytes.per.second";
+    let bucket = Directory::new();
+    let mut cluster =
+        start_cluster(&bucket.settings(), &[("auto.leader.rebalance.enable", "false")]);
+    // The first leader applies no retention, and uploads only its first segment.
+    cluster.node(1).kill();
+    cluster.node(1).set("log.retention.check.interval.ms", "100000000");
+    cluster.node(1).set(RATE, "1");
+    cluster.node(1).start();
+    cluster.wait_for_brokers();
+    cluster.create_topic(
+        TOPIC,
+        &[&[1, 2]],
+        &[TIERED[1], TIERED[3], ("retention.bytes", "1048576")],
+    );
+    let [one, two] = [1, 2].map(|id| cluster.node(id).address());
+    append(one, 0..21);
+    eventually("the follower has applied retention", || {
+        let first = cluster.node(2).segments("events-0").into_iter().next()?;
+        first.ends_with("00000000000000000016.log").then_some(())
+    });
+    alter(one, &[TIERED[0], ("retention.bytes", "-1")]).expect("it is valid");
+    wait_until_at_least(one, LATEST_TIERED, 3);
+    cluster.node(1).kill();
+    eventually("the new leader sees the gap", || {
+        cluster.node(2).log().contains("events-0: ").then_some(())
+    });
+    cluster.node(1).unset(RATE);
+    cluster.node(1).start();
+    wait_until_at_least(two, LATEST_TIERED, 19);
+    let output = tier(&bucket.settings(), &["verify"]);
+    assert!(output.status.success(), "{output:?}");
+    assert_reads(&cluster.bootstrap(), Isolation::Committed, &records(0..21));
+    wait_for_health(&cluster.bootstrap());
 }

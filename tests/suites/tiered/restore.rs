@@ -16,7 +16,7 @@ const AUTHORIZED: [(&str, &str); 2] = [
     ("super.users", "User:ANONYMOUS"),
 ];
 
-const COMPACTED: [(&str, &str); 5] = [
+pub(super) const COMPACTED: [(&str, &str); 5] = [
     ("remote.storage.enable", "true"),
     ("cleanup.policy", "compact"),
     ("segment.bytes", "1048576"),
@@ -31,7 +31,7 @@ fn run(bootstrap: &str, line: &str) -> String {
     String::from_utf8(output.stdout).expect("text")
 }
 
-fn commit(broker: &Broker, group: &str, topic: &str, offset: i64) {
+pub(super) fn commit(broker: &Broker, group: &str, topic: &str, offset: i64) {
     let line = format!(
         "groups reset-offsets --group {group} --topic {topic} --to-offset {offset} --execute"
     );
@@ -115,7 +115,7 @@ fn groups_resume_on_a_restored_cluster_and_deleted_keys_stay_deleted() {
 
     let mut new = start_cluster(&store, &AUTHORIZED);
     let (at, bootstrap) = (new.node(1).address(), new.bootstrap());
-    let report = json(&restore(&store, &bootstrap, &[]));
+    let report = json(&restore(&store, &bootstrap, &["--take-over"]));
     let lost = report["topics"].as_array().expect("a list").iter();
     let lost: Vec<_> =
         lost.map(|it| (it["topic"].as_str(), it["lost_offsets_at_least"].as_i64())).collect();
@@ -189,6 +189,15 @@ fn a_restore_ends_open_transactions_and_can_leave_a_corrupt_topic_out() {
         admin(new.address()).fresh_metadata(None).expect("metadata").topics.get("broken").map(drop),
         None
     );
+
+    let backup = report["backup"].as_str().expect("an ID");
+    assert!(tier(&store, &["rebuild", "--topic", "broken"]).status.success());
+    json(&restore(&store, &new.bootstrap(), &["--only", "broken", "--from", backup]));
+    assert_eq!(
+        produce(new.address(), "broken", (-1, 100_000), &batch((-1, -1), &[("k", "v")])),
+        Ok(0)
+    );
+    wait_until_tidy(&store);
 }
 
 #[test]
@@ -211,7 +220,7 @@ fn a_restore_keeps_the_old_retention_and_then_needs_neither_a_state_nor_the_stor
     json(&restore(&store, &new.bootstrap(), &[]));
     assert!(run(&new.bootstrap(), "configs describe --topic events").contains("retention.ms=-1"));
     assert_reads(&new.bootstrap(), Isolation::Committed, &records(0..5));
-    new.stop(millrace_tests::kernel::Signal::Terminate);
+    new.stop(Signal::Terminate);
     fs::rename(bucket.path(), bucket.0.path().join("away")).expect("our own folder");
     new.restart();
     assert_eq!(read_partition(&new.bootstrap(), ("table", 0), Isolation::Committed).len(), 1);

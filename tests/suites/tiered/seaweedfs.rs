@@ -10,7 +10,6 @@ use std::{
 use millrace_net::client::group::Committed;
 use millrace_tests::{
     cluster_admin::partitions_at,
-    kernel::Signal,
     stores::{KEY_ID, SECRET, Seaweed},
 };
 use rdkafka::{
@@ -215,4 +214,14 @@ fn the_check_passes_over_https_and_names_what_is_wrong() {
     assert!(
         complaint(&tier(&settings, &["check"])).contains("millrace.tier.ssl.truststore.location")
     );
+}
+
+#[test]
+#[ignore = "needs SeaweedFS from micromamba, and curl"]
+fn a_drill_beside_a_cluster_under_load_reads_every_uploaded_record_and_writes_nothing() {
+    let store = Seaweed::start();
+    let mut live = start_cluster(&store.settings(), &[AT_ONCE]);
+    live.create_topic(TOPIC, &[&[1, 2, 3]], &TIERED);
+    super::drill::rehearse(&store.settings(), live.node(1).address());
+    wait_for_health(&live.bootstrap());
 }

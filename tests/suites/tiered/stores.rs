@@ -18,10 +18,95 @@ fn the_check_passes_a_correct_store_and_refuses_a_racy_one() {
     store.behave(Behaviour::Racy);
     assert!(complaint(&tier(&store.settings(), &["check"])).contains("several conditional writes"));
 
-    let broker = start(&store.settings(), &[]);
+    let mut broker = start(&store.settings(), &[]);
     eventually("the broker refuses it too", || {
         broker.log().contains("not safe to use").then_some(())
     });
+    store.behave(Behaviour::Correct);
+    broker.kill();
+    broker.restart();
+    create(broker.address(), &[]);
+    eventually("the refusal is final", || {
+        assert!(!store.keys().iter().any(|key| key.ends_with("manifest")));
+        bucket_problems(&broker.bootstrap()).contains("bucket_store_unsafe").then_some(())
+    });
+}
+
+#[test]
+fn a_broker_tests_the_store_at_each_new_address() {
+    let store = Mock::start();
+    let mut broker = start(&store.settings(), &[]);
+    fill(&broker);
+    broker.kill();
+    store.behave(Behaviour::NoConditions);
+    let endpoint = store.settings()[1].1.replace("127.0.0.1", "localhost");
+    broker.restart_with(&[("millrace.tier.endpoint", &endpoint)]);
+    wait_for_problem(&broker.bootstrap(), "ignores If-None-Match");
+    assert_has(&broker, 0..13);
+}
+
+/// A broker tiers a topic on an imitated store, and leaves no object of a test behind.
+fn assert_works(behaviour: Behaviour, more: &[(&'static str, &str)]) {
+    let store = Mock::start();
+    store.behave(behaviour);
+    let more = more.iter().map(|(name, value)| (*name, (*value).to_owned()));
+    let settings: Settings = store.settings().into_iter().chain(more).collect();
+    let output = tier(&settings, &["check", "--races", "1"]);
+    assert!(output.status.success(), "{behaviour:?}: {output:?}");
+    let broker = start(&settings, &[]);
+    fill(&broker);
+    assert_has(&broker, 0..13);
+    assert!(!store.keys().iter().any(|key| key.contains("check-")), "{:?}", store.keys());
+}
+
+#[test]
+fn imitations_of_ceph_object_lock_and_an_encryption_policy_work() {
+    assert_works(Behaviour::UnquotedTags, &[]);
+    assert_works(Behaviour::ObjectLock, &[]);
+    assert_works(Behaviour::EncryptedOnly, &[("millrace.tier.encryption", "AES256")]);
+}
+
+#[test]
+#[ignore = "long: each write waits for a second"]
+fn an_imitation_of_r2_works() {
+    assert_works(Behaviour::OneWritePerSecond, &[]);
+}
+
+#[test]
+fn imitations_of_google_and_of_an_old_minio_are_refused() {
+    let store = Mock::start();
+    for (behaviour, reason) in [
+        (Behaviour::NoConditions, "ignores If-None-Match"),
+        (Behaviour::CreatesOnMatch, "lets If-Match create a deleted object"),
+        (Behaviour::EncryptedOnly, "millrace.tier.encryption"),
+    ] {
+        store.behave(behaviour);
+        assert!(complaint(&tier(&store.settings(), &["check", "--races", "1"])).contains(reason));
+        assert_eq!(store.keys(), [""; 0]);
+    }
+}
+
+#[test]
+fn keys_can_have_a_session_token_and_change_while_the_broker_runs() {
+    let (store, folder) = (Mock::start(), fresh_folder("keys"));
+    let has_sent = |token: &str| {
+        store.traffic().headers.get("x-amz-security-token").is_some_and(|it| it == token)
+    };
+    let settings =
+        [store.settings(), vec![("millrace.tier.session.token", "fixed".into())]].concat();
+    assert!(tier(&settings, &["check", "--races", "1"]).status.success() && has_sent("fixed"));
+    let file = folder.path().join("credentials");
+    let write = |token: &str| {
+        let keys = format!("aws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}");
+        fs::write(&file, format!("[default]\n{keys}\naws_session_token = {token}\n"))
+            .expect("ours");
+    };
+    write("first");
+    let _broker =
+        start(&store.settings(), &[("millrace.tier.credentials.file", &file.to_string_lossy())]);
+    eventually("it uses the file", || has_sent("first").then_some(()));
+    write("second");
+    eventually("it uses the new keys", || has_sent("second").then_some(()));
 }
 
 #[test]
