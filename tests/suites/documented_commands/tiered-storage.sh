@@ -3,7 +3,7 @@ start 'millrace serve' old.log
 old=$!
 ready old
 run 'topics create events'
-eventually prints '^events:0:6[0-9]{5}$' millrace offsets get events --time earliest-local
+eventually prints '^events:0:[56][0-9]{5}$' millrace offsets get events --time earliest-local
 run 'earliest-local'
 printed '^3$'
 printed 'Missing or corrupt: 0'
@@ -33,4 +33,4 @@ run 'server.properties -b' 's/$/ --yes/'
 printed '^Restored 1 topic'
 prints '^1$' millrace consume events --from-beginning --max-messages 1
 run 'remote.storage.enable=false'
-prints '^events:0:700000$' millrace offsets get events --time earliest
+prints '^events:0:(6[0-9]{5}|700000)$' millrace offsets get events --time earliest

@@ -62,7 +62,7 @@ pub struct Restore {
     /// Go on although the brokers name this bucket by another URL or endpoint
     #[arg(long)]
     same_bucket: bool,
-    /// Go on if the cluster has fewer brokers than a topic had replicas
+    /// Go on if the cluster has fewer brokers than a topic had replicas, as --read-only does
     #[arg(long)]
     allow_fewer_replicas: bool,
     /// Print what the bucket has and change nothing; this needs no cluster
@@ -248,7 +248,8 @@ impl Restore {
         let brokers = brokers::ids(admin)?;
         // The controller adds the replicas of an internal topic as brokers join.
         let mut own = topics.iter().filter(|topic| !topic.name.starts_with("__"));
-        match own.find(|it| it.replication_factor > brokers.len() && !self.allow_fewer_replicas) {
+        let is_allowed = self.allow_fewer_replicas || self.read_only;
+        match own.find(|it| it.replication_factor > brokers.len() && !is_allowed) {
             Some(topic) => Err(Failure::line(format!(
                 "{} had {} replicas, but the cluster has {}; start the others, or pass \
                  --allow-fewer-replicas",
