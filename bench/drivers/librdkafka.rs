@@ -54,8 +54,11 @@ const REPORTED: [(&str, &str); 6] = [
     ("max.in.flight.requests.per.connection", "max.in.flight.requests.per.connection"),
 ];
 
-/// The values, the skewed keys and the headers of the current load.
-static RECORDS: Mutex<Option<Arc<[Vec<Vec<u8>>; 3]>>> = Mutex::new(None);
+/// The values, the skewed keys and the headers of a load.
+type RecordParts = [Vec<Vec<u8>>; 3];
+
+/// Those of the current load.
+static RECORDS: Mutex<Option<Arc<RecordParts>>> = Mutex::new(None);
 
 /// Whether the producers of the current load are to stop.
 static IS_STOPPED: AtomicBool = AtomicBool::new(false);
@@ -263,7 +266,7 @@ fn produce(client: &Arc<Client>, input: &mut Input) -> Result {
         let ticket = Box::new([sequence, due, handed, handed]);
         let mut record = BaseRecord::with_opaque_to(topic, ticket).payload(value);
         record.key = skewed.or(in_turn.as_ref().map(|it| &it[..]));
-        record.headers = all_headers(headers, has_stamp_header.then(|| head.as_flattened()))?;
+        record.headers = all_headers(headers, has_stamp_header.then_some(head.as_flattened()))?;
         while let Err((error, refused)) = producer.send(record) {
             if error.rdkafka_error_code() != Some(RDKafkaErrorCode::QueueFull) {
                 return Err(error.into());

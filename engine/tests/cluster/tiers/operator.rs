@@ -143,7 +143,9 @@ impl Site {
     fn step(&mut self) -> Result<(), String> {
         self.now_ms += STEP_MS;
         self.wires.iter().for_each(|wires| wires.deliver(&mut self.random));
-        if let Some((id, at)) = self.leader().filter(|_| self.is_loaded && self.now_ms % 20 == 0) {
+        if let Some((id, at)) =
+            self.leader().filter(|_| self.is_loaded && self.now_ms.is_multiple_of(20))
+        {
             let (all, reused) = (self.acknowledged.clone(), self.reused.clone());
             let producer = i64::try_from(self.now_ms).expect("small");
             produce(&self.machines[at], id, (plain_batch, (producer, 0)), -1, move |offset| {
