@@ -5,7 +5,7 @@ use crate::{
     fields::Fields,
     limits::{SEGMENT_BASES, TIER_PARTS_PER_RANGE, TIER_RANGES_MAX},
     log::Format,
-    types::{LeaderEpoch, Offset, TierId},
+    types::{LeaderEpoch, Offset, PartitionIndex, Tier, TierId},
 };
 
 const FORMAT: Format = Format { magic: *b"MRTM", version: 1 };
@@ -59,6 +59,14 @@ impl Range {
     /// Whether its offsets were deleted before anyone had uploaded them.
     pub(super) fn is_lost(&self) -> bool {
         self.index_bytes == 0
+    }
+
+    /// Whether a cluster that was restored into `tier` finds here what its predecessor has
+    /// uploaded after it took the bucket back.
+    pub(crate) fn is_of_predecessor(&self, tier: &Tier, partition: PartitionIndex) -> bool {
+        usize::try_from(partition.0).is_ok_and(|at| at < tier.restored_ends.len())
+            && self.end > tier.restored_end(partition)
+            && (LeaderEpoch(0)..tier.first_epoch).contains(&self.last_epoch)
     }
 
     /// The object that says where its records are.
@@ -256,6 +264,28 @@ impl Manifest {
             Some(Self { writer, start, end, state, ranges }).filter(Self::is_consistent)?;
         repaired.start_at(self.start);
         Some(repaired)
+    }
+
+    /// A repair does not know the leader's log, which starts at `local` and may have records that
+    /// the repair has given up. Returns the manifest that ends before them, so that they are
+    /// uploaded again and not deleted. `None` if there are none, or a leader has claimed it since.
+    pub(crate) fn before_local_records(&self, local: Offset) -> Option<Self> {
+        if self.writer.term == 0 || !self.writer.term.is_multiple_of(ERA_TERMS) {
+            return None;
+        }
+        let lost = self.ranges.iter().find(|range| range.is_lost() && range.end > local);
+        let end = if local < self.start { local } else { lost?.base.max(local) };
+        let start = self.start.min(end);
+        let kept = self.ranges.iter().filter(|range| start < end && range.base < end);
+        let ranges = kept.map(|range| Range { end: range.end.min(end), ..*range }).collect();
+        let shortened = Self { writer: self.writer, start, end, state: None, ranges };
+        assert!(shortened.is_consistent(), "only a range without objects is shortened");
+        Some(shortened)
+    }
+
+    /// Whether its last offsets have objects.
+    pub(crate) fn ends_with_records(&self) -> bool {
+        self.ranges.last().is_some_and(|range| !range.is_lost())
     }
 
     fn is_consistent(&self) -> bool {

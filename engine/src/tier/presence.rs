@@ -190,9 +190,10 @@ pub async fn find_living_owner(
     for root in owners.collect::<BTreeSet<_>>().into_iter().map(|id| Root::new(bucket, id)) {
         brokers.extend(root.nodes().await?.into_iter().map(|node| (root.clone(), node)));
     }
-    if !brokers.is_empty() {
-        let node = ask(&brokers, async || pause(TIER_CHECK_INTERVAL).await).await?;
-        return Ok(node.map(|node| format!("its broker {} has responded", node.0)));
+    if !brokers.is_empty()
+        && let Some(node) = ask(&brokers, async || pause(TIER_CHECK_INTERVAL).await).await?
+    {
+        return Ok(Some(format!("its broker {} has responded", node.0)));
     }
     // The brokers of release 0.3.0 have no objects, so only their uploads show them.
     if writers.iter().flatten().any(|it| it.written_ms.abs_diff(now_ms) < RECENT_MS) {

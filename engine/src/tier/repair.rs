@@ -15,7 +15,7 @@ use crate::{
     error::{Error, Kind, Result},
     io::bucket::{Bucket, Condition},
     limits::{MIRROR_EPOCH_JUMP, SEGMENT_BASES},
-    types::{LeaderEpoch, Offset, PartitionIndex, TierId},
+    types::{LeaderEpoch, Offset, PartitionIndex, Tier, TierId},
 };
 
 /// How often a new owner tries to come between the writes of a running cluster.
@@ -152,17 +152,21 @@ impl Folder {
         Err(self.contended())
     }
 
-    /// Gives the manifest back to the cluster that has the partition in `epoch`, without what a
-    /// restored cluster has added. Returns the previous owner.
+    /// Gives the manifest back to the cluster that has the partition in `epoch`, without what
+    /// another cluster has added. Returns the previous owner.
     pub(crate) async fn take_back(
         &self,
         owner: TierId,
         epoch: LeaderEpoch,
-        is_backup: bool,
+        (tier, partition): (&Tier, PartitionIndex),
         now_ms: i64,
     ) -> Result<TierId> {
+        let is_backup = tier.is_backup;
         let foreign_from = LeaderEpoch(epoch.0.saturating_add(MIRROR_EPOCH_JUMP / 2));
-        let is_foreign = |range: &Range| range.first_epoch.max(range.last_epoch) >= foreign_from;
+        let is_foreign = |range: &Range| {
+            range.first_epoch.max(range.last_epoch) >= foreign_from
+                || range.is_of_predecessor(tier, partition)
+        };
         for _ in 0..ATTEMPTS {
             let (found, condition) = self.any_manifest().await?;
             let mut manifest = match found {
@@ -174,14 +178,17 @@ impl Folder {
                 }
             };
             let previous = manifest.writer().owner;
-            if manifest.ranges().iter().any(is_foreign) {
+            let (mut ranges, mut state) = (manifest.ranges().to_vec(), manifest.state());
+            if ranges.iter().any(is_foreign) {
                 let (whole, _) = self.unfold(&manifest).await?;
                 // The other cluster's compaction may have removed keys from the earlier ranges.
                 let own = whole.ranges().iter().take_while(|it| !is_backup && !is_foreign(it));
-                let repaired = whole.repaired(own.copied().collect(), None, 0);
-                manifest = repaired.ok_or_else(|| corrupt(&self.key(MANIFEST)))?;
+                (ranges, state) = (own.copied().collect(), None);
             }
+            // The other cluster may have moved the start, so the leader must see this as a repair.
             manifest.begin_term(owner, LeaderEpoch(0));
+            let repaired = manifest.repaired(ranges, state, 0);
+            manifest = repaired.ok_or_else(|| corrupt(&self.key(MANIFEST)))?;
             if self.replace(&mut manifest, condition).await? {
                 return Ok(previous);
             }

@@ -147,3 +147,32 @@ fn a_value_leaves_the_bucket_within_the_compaction_lag() {
         (!bucket.objects(TOPIC, ".part").iter().any(has_value)).then_some(())
     });
 }
+
+#[test]
+fn a_rebuild_gives_up_no_record_that_the_local_log_has() {
+    for skip_to in [None, Some("1000")] {
+        let bucket = Directory::new();
+        let mut broker = start(&bucket.settings(), &[]);
+        let at = broker.address();
+        let settings = [TIERED[0], ("segment.bytes", "1048576")];
+        try_create(at, TOPIC, &settings).expect("a topic");
+        append(at, 0..13);
+        wait_until_at_least(at, LATEST_TIERED, 11);
+        broker.kill();
+        match skip_to {
+            Some(offset) => drop(rebuild(&bucket, &["--partition", "0", "--skip-to", offset])),
+            None => {
+                let first = bucket.objects(TOPIC, ".part").into_iter().min().expect("a part");
+                fs::remove_file(first).expect("our own file");
+                fs::remove_file(&bucket.objects(TOPIC, "manifest")[0]).expect("our own file");
+                assert!(rebuild(&bucket, &[]).contains("Start: 4."));
+            }
+        }
+        broker.restart();
+        append(at, 13..21);
+        wait_until_at_least(at, LATEST_TIERED, 19);
+        wait_for_health(&broker.bootstrap());
+        assert_has(&broker, 0..21);
+        assert!(tier(&bucket.settings(), &["verify"]).status.success());
+    }
+}

@@ -242,6 +242,11 @@ impl<E: Env> Leader<E> {
     /// goes beyond it. Readers get it even after an error, unless it would hide records from them.
     async fn read(&self, partition: &Partition<E>) -> Result<(Claimed, bool)> {
         let found = self.folder.manifest().await?;
+        let (tier, index) = (self.remote.tier(), self.id.partition);
+        if found.0.ranges().iter().any(|range| range.is_of_predecessor(tier, index)) {
+            let text = "another cluster has taken it back, and has other records at its offsets";
+            return Err(Error::new(Kind::Invalid, text));
+        }
         let is_older = self.remote.manifest().is_some_and(|known| known.end() > found.0.end());
         let learn = || {
             partition.tier().learn(&self.remote, (self.folder.clone(), Rc::new(found.0.clone())))
@@ -266,6 +271,7 @@ impl<E: Env> Leader<E> {
         let permit = self.worker.claim_permit().await;
         let (found, has_upload) = self.read(partition).await?;
         self.folder.check_writer(&found.0, owner, self.remote.epoch())?;
+        let found = keep_local_records(partition, found).await?;
         let is_gated = partition.tier().gate().is_closed();
         if !is_gated {
             self.check_log(partition, &found).await?;
@@ -407,6 +413,17 @@ impl<E: Env> Leader<E> {
         }
         Ok(())
     }
+}
+
+/// Shortens a repaired manifest that has given up records which the log still has.
+async fn keep_local_records<E: Env>(partition: &Partition<E>, found: Claimed) -> Result<Claimed> {
+    let (log, (manifest, version)) = (partition.log(), found);
+    let (start, end) = (log.offsets().log_start(), log.offsets().log_end());
+    let Some(shortened) = manifest.before_local_records(start).filter(|_| start < end) else {
+        return Ok((manifest, version));
+    };
+    let has_all = !manifest.ends_with_records() || reconcile::continues(&log, &manifest).await?;
+    Ok((if has_all { shortened } else { manifest }, version))
 }
 
 /// Deletes the local records that the manifest has dropped, and those that it now holds as far as

@@ -223,7 +223,7 @@ impl<E: Env> Task<'_, E> {
             let topic = self.image.topic_by_id(tier.topic_id).expect("a live tier has a topic");
             let take = async |(index, folder): (_, Folder)| {
                 let epoch = topic.partition(index).map(|it| it.leader_epoch).unwrap_or_default();
-                Box::pin(folder.take_back(self.owner, epoch, tier.is_backup, now_ms)).await
+                Box::pin(folder.take_back(self.owner, epoch, (tier, index), now_ms)).await
             };
             owners.extend(tier::for_each(self.folders(tier, tier.ready as usize), take).await?);
         }
