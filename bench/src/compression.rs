@@ -37,6 +37,11 @@ pub fn level(config: &ProducerConfig, properties: &[String]) -> Result<Option<i3
     Ok(found)
 }
 
+/// The setting of each compression level, with its codec.
+pub fn level_codecs() -> impl Iterator<Item = (&'static str, &'static str)> {
+    LEVELS.into_iter().filter_map(|(name, _)| Some((name, name.split('.').nth(1)?)))
+}
+
 /// A notice if `properties` have a level that the native producer cannot apply.
 pub fn ignored_level(properties: &[String]) -> Option<String> {
     let is_given = properties.iter().any(|it| it.starts_with("compression.lz4.level="));

@@ -7,7 +7,7 @@ use std::{
 
 use millrace_bench::result::{Fit, Phase, RunFigures};
 use millrace_tests::{
-    broker::{binary, millrace},
+    broker::{binary, fresh_folder, millrace},
     command::{done, failed, run},
     kernel::{self, Signal},
 };
@@ -98,11 +98,68 @@ fn tune_confirms_and_prints_settings_for_each_acks() {
 }
 
 #[test]
+fn tune_explores_only_the_acks_that_it_can_run_and_judge() {
+    let bench = Bench::start();
+    let tune = "tune --quick --rate=100 --percentile=50 --max-latency-ms=600000 --no-maximum \
+                --repetitions=1 --linger-ms=0 --batch-size=32k --compression-type=none";
+    let (result, _) = bench_on(&bench, &format!("{tune} --vary=enable.idempotence=true"));
+    assert!(result.targets.iter().all(|it| it.client["enable.idempotence"] == "true"));
+    assert!(result.notices.iter().any(|it| it.starts_with("only acks=all is explored")));
+    assert_eq!(result.advice.expect("it ran to its end").recommendations.len(), 1);
+    let line = format!("bench {tune} --acks=0 --consumers=0");
+    assert!(failed(&line.split(' ').collect::<Vec<_>>(), "").contains("needs a consumer"));
+}
+
+#[test]
+fn flags_and_properties_narrow_the_acks_of_an_exploration() {
+    for (flag, acks) in [
+        ("--producer-property=enable.idempotence=true", "acks=all"),
+        ("--vary=producer:enable.idempotence=false,true", "acks=all"),
+        ("--transaction-records=10", "acks=all"),
+        ("--consumers=0", "acks=all,1"),
+    ] {
+        // The notices come before the targets are looked at, and this one ends the run.
+        let bench = fresh_folder("bench");
+        let out = bench.path().to_str().expect("our own name");
+        let missing = format!("--broker-binary={out}/missing");
+        let output =
+            run(&["bench", "tune", "--max-latency-ms=20", flag, &missing, "--out", out], "");
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(said.contains(&format!("only {acks} is explored")), "{said}");
+        assert!(said.contains("--broker-binary"), "{said}");
+    }
+}
+
+#[test]
+fn a_load_does_not_write_to_its_payload_topic() {
+    let bench = Bench::start();
+    let server = bench.broker.bootstrap();
+    for flags in [
+        "--payload-topic=orders".to_owned(),
+        format!("--payload-topic=orders@{server}"),
+        "--payload-topic=orders-2 --topics=3".to_owned(),
+    ] {
+        let line = format!("bench run -b {server} --topic=orders {flags}");
+        assert!(failed(&line.split(' ').collect::<Vec<_>>(), "").contains("back into that topic"));
+    }
+}
+
+#[test]
+fn an_unused_level_and_another_stored_codec_get_notices() {
+    let bench = Bench::start();
+    let flags = "run --rate=50 --duration=1 --warmup=0 --partitions=1 --compression-type=lz4 \
+                 --vary=compression.zstd.level=5 --vary=topic:compression.type=producer,gzip";
+    let notices = bench_on(&bench, flags).0.notices;
+    let count = |text: &str| notices.iter().filter(|it| it.contains(text)).count();
+    let texts = ["level has no effect without compression.type=zstd", "batches is gzip", "stored"];
+    assert_eq!(texts.map(count), [1, 1, 1], "{notices:?}");
+}
+
+#[test]
 fn a_missed_limit_has_its_own_exit_code_and_a_failed_test_case() {
     let bench = Bench::start();
-    // Late records do not make a load at maximum throughput invalid, so the code is certain.
-    let load = "run --mode=saturate --duration=1 --warmup=0 --consumers=0 --limit=lost=0 \
-                --max-in-flight=1 --producer-property=buffer.memory=20000";
+    // All records of a backlog are sent and count, however late, so no stall changes the code.
+    let load = "run --backlog=20k --duration=1 --partitions=1 --limit=lost=0";
     let (_, kept) = bench_on(&bench, &format!("{load} --limit=max<600s"));
     assert!(
         kept.status.success() && bench.text("out/junit.xml").contains("failures=\"0\""),
@@ -117,14 +174,14 @@ fn a_missed_limit_has_its_own_exit_code_and_a_failed_test_case() {
     assert!(said.contains("--limit p99=20: expected a time with its unit"), "{said}");
 }
 
-/// Signals a load of an hour after its first progress line, and checks what it leaves.
+/// Signals a load of ten minutes after its first progress line, and checks what it leaves.
 fn assert_partial_result(driver: &str) {
     let bench = Bench::start();
     let mut command = millrace(binary());
     command.args([
         "bench",
         "run",
-        "--duration=1h",
+        "--duration=10m",
         "--warmup=0",
         "--rate=50",
         "--preheat=0",
@@ -135,14 +192,14 @@ fn assert_partial_result(driver: &str) {
     let mut load = command.spawn().expect("it starts");
     let mut lines =
         BufReader::new(load.stderr.take().expect("piped")).lines().map_while(Result::ok);
-    assert!(lines.any(|it| it.contains(" records/s, 59:")), "a progress line");
+    assert!(lines.any(|it| it.contains(" left")), "a progress line");
     assert!(kernel::signal(load.id(), Signal::Terminate));
     assert!(lines.any(|it| it.contains("the result has the measured part")));
     assert_eq!(load.wait().expect("our own child").code(), Some(1));
     let result = RunFigures::read(bench.path("out").as_ref()).expect("a partial result");
     let target = &result.targets[0];
     assert!(result.cut_short.is_some() && target.delivery.sent > 0 && target.delivery.lost == 0);
-    assert!(target.throughput_records_per_s > 1.0, "it is not the rate over an hour");
+    assert!(target.throughput_records_per_s > 1.0, "it is not the rate over ten minutes");
     assert!(bench.text("out/report.html").contains("This run was cut short"));
 }
 

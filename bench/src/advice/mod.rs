@@ -5,6 +5,7 @@
 //! recommendation rests only on these last loads, because the best of many single loads is partly
 //! the luckiest.
 
+pub mod growth;
 pub mod judge;
 mod properties;
 

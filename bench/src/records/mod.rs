@@ -50,12 +50,28 @@ pub fn validate(scenario: &Workload) -> Result<()> {
             "--key-skew needs --keys from 1 to 1000000",
         ),
         (scenario.consumer_work_us <= 10_000_000, "--consumer-work-us must be at most 10 s"),
+        (
+            !writes_to_payload_topic(scenario),
+            "the load would write copies of the records of --payload-topic back into that topic; \
+             remove --topic or choose another",
+        ),
     ])?;
     for text in &scenario.header {
         let is_free = setting("--header", text)?.0.as_bytes() != STAMP_HEADER;
         first_broken(&[(is_free, "--header stamp: the benchmark uses this name; choose another")])?;
     }
     if scenario.has_samples() { Ok(()) } else { Sizes::of(scenario).map(drop) }
+}
+
+/// An address after the name does not count, because two addresses can lead to one cluster.
+fn writes_to_payload_topic(scenario: &Workload) -> bool {
+    let source = scenario.payload_topic.split('@').next().unwrap_or_default();
+    let rest = source.strip_prefix(&scenario.topic).filter(|_| !scenario.topic.is_empty());
+    let number = rest.and_then(|it| it.strip_prefix('-')?.parse::<u32>().ok());
+    match scenario.topics {
+        1 => rest == Some(""),
+        topics => number.is_some_and(|it| it < topics && rest == Some(format!("-{it}").as_str())),
+    }
 }
 
 /// All that decides what the records of a load are, apart from samples.

@@ -63,6 +63,14 @@ impl Recorded {
     pub(super) fn note_differences(&mut self, scenario: &Workload, loads: &[Measurement]) {
         let mut notices =
             loads.first().map(|it| read_back::differences(scenario, &it.topic)).unwrap_or_default();
+        let sent = scenario.compression_type.to_ascii_lowercase();
+        let stored = read_back::BatchSample::figures(loads.iter().map(|load| &load.batches));
+        if let Some(codec) = stored.map(|it| it.codec).filter(|it| *it != sent) {
+            notices.push(format!(
+                "the producers have compression.type={sent}, but the codec of the stored batches \
+                 is {codec}; check the topic's compression.type"
+            ));
+        }
         if loads.iter().any(|load| load.is_unchecked) {
             notices.push(
                 "the signal ended the read of the records, so they were not checked for loss"

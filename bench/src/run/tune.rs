@@ -1,12 +1,15 @@
 //! The loads of `millrace bench tune`. The module `advice` chooses them and judges them.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use millrace_net::client::error::Result;
 
 use super::{Recorded, Runner, interrupted, measurement::Measurement, summary, verdict};
 use crate::{
-    advice::{self, Trial},
+    advice::{
+        self, Trial,
+        growth::{self, Trend},
+    },
     arrivals::Pattern,
     latency::{BEYOND_MIN, microseconds},
     result::{Phase, Question, TargetFigures},
@@ -63,8 +66,12 @@ impl<'s> Plan<'s> {
             enough_s.is_some(),
             "too few records for this --percentile; lower it or raise --rate",
         )])?;
-        let short_s = enough_s.unwrap_or(1).max(scenario.duration_s);
-        Ok(Self { scenario, question, axes: scenario.axes()?, short_s })
+        let (short_s, axes) = (enough_s.unwrap_or(1).max(scenario.duration_s), scenario.axes()?);
+        first_broken(&[(
+            scenario.consumers > 0 || axes[0].1.iter().all(|acks| acks != "0"),
+            "acks=0 is judged end to end, which needs a consumer; use --consumers 1 or other acks",
+        )])?;
+        Ok(Self { scenario, question, axes, short_s })
     }
 
     /// `scenario` with the length and the repetitions of `phase`.
@@ -210,7 +217,36 @@ fn judged(
     if point.repetitions.iter().all(|it| it.valid == Some(true)) {
         (point.valid, point.invalid_reason) = (true, None);
     }
+    let paced = loads.iter().filter(|_| scenario.mode == Mode::Paced);
+    let trends: Vec<Trend> = paced.map(|load| trend(scenario, load)).collect();
+    if let Some(reason) = growth::reason(&trends) {
+        point.valid = false;
+        point.invalid_reason.get_or_insert(reason);
+    }
     point
+}
+
+/// The latency of each second of `load`, including the warm-up. With `acks=0` a backlog can also
+/// wait behind the producer's socket, so the time from there to the consumers is added.
+fn trend(scenario: &Workload, load: &Measurement) -> Trend {
+    let mut transits: BTreeMap<u64, Vec<Duration>> = BTreeMap::new();
+    for read in load.read.iter().filter(|_| scenario.acks == "0") {
+        for (sent, delivered) in load.acks.moments.pairs(&read.moments, &[]) {
+            transits.entry(sent.as_secs()).or_default().push(delivered.saturating_sub(sent));
+        }
+    }
+    transits.values_mut().for_each(|it| it.sort_unstable());
+    let medians = (0_u32..).zip(&load.acks.seconds).filter_map(|(at, second)| {
+        // A second with too few records for a median counts with its fastest one.
+        let us = second.latencies.beyond_us(2).or_else(|| second.latencies.min_us())?;
+        let transit = transits.get(&u64::from(at)).map_or(Duration::ZERO, |it| it[it.len() / 2]);
+        Some((at, us / 1e6 + transit.as_secs_f64()))
+    });
+    Trend {
+        medians: medians.collect(),
+        linger: Duration::from_millis(scenario.linger_ms),
+        stall: load.stalls.by_second.iter().copied().max().unwrap_or_default(),
+    }
 }
 
 /// Settings that miss the schedule are a finding. Only a lost acknowledged record is a fault.

@@ -8,7 +8,7 @@ use millrace_engine::text::{shown_value, split_setting};
 use millrace_net::client::config::ProducerConfig;
 
 use super::{Content, Driver, Durability, Mode, Workload, sweep::FIELDS};
-use crate::{quantity, records::Sizes};
+use crate::{compression, quantity, records::Sizes};
 
 /// The producer settings that have a field: Kafka's name, librdkafka's other name, and the key.
 pub(super) const PRODUCER_FIELDS: [(&str, &str, &str); 5] = [
@@ -149,11 +149,8 @@ impl Workload {
         {
             notices.push("group.id has no effect; the consumers join a temporary group".to_owned());
         }
-        notices.extend(
-            crate::compression::ignored_level(&self.producer_property)
-                .filter(|_| self.driver == Driver::Native),
-        );
         let Ok(points) = self.points() else { return notices };
+        notices.extend(compression::level_codecs().filter_map(|it| idle_level(it, &points)));
         let has_own_rate =
             self.rate != Self::default().rate && !given("mode") && self.mode == Mode::Saturate;
         let is_set = |key: &str| given(key) || self.varies(key) || key == "rate" && has_own_rate;
@@ -176,6 +173,18 @@ impl Workload {
             (replaced != value).then(|| format!("{property} wins over {name}={replaced}"))
         }
     }
+}
+
+/// A notice if some `points` have the compression level `name` of `codec`, and none applies it.
+fn idle_level((name, codec): (&str, &str), points: &[(Vec<String>, Workload)]) -> Option<String> {
+    let loads = || points.iter().map(|it| &it.1);
+    loads().find_map(|it| remove(&mut it.producer_property.clone(), &[name]))?;
+    let users = || loads().filter(|it| it.compression_type.eq_ignore_ascii_case(codec));
+    if users().next().is_none() {
+        return Some(format!("{name} has no effect without compression.type={codec}"));
+    }
+    (codec == "lz4" && users().any(|it| it.driver == Driver::Native))
+        .then(|| format!("{name} has no effect: the native lz4 has one level"))
 }
 
 /// A notice for each name that `list` has with different values.

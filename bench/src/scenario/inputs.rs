@@ -49,7 +49,7 @@ impl Inputs {
         flags: Option<&Overrides>,
         security: &SecuritySettings,
     ) -> Result<Self> {
-        Self::read_prepared(words, flags, security, &|_| {})
+        Self::read_prepared(words, flags, security, None)
     }
 
     /// As [`Inputs::read_secured`], for the exploration of producer settings under a latency limit
@@ -63,17 +63,15 @@ impl Inputs {
         security: &SecuritySettings,
         (max_latency_ms, effort): (f64, Effort),
     ) -> Result<Self> {
-        Self::read_prepared(words, Some(flags), security, &|it| {
-            it.prepare_tuning(max_latency_ms, effort)
-        })
+        Self::read_prepared(words, Some(flags), security, Some((max_latency_ms, effort)))
     }
 
-    /// `prepare` changes the load of the files before the flags do.
+    /// `tuning` changes the load of the files before the flags do.
     fn read_prepared(
         words: &[&str],
         flags: Option<&Overrides>,
         security: &SecuritySettings,
-        prepare: &dyn Fn(&mut Workload),
+        tuning: Option<(f64, Effort)>,
     ) -> Result<Self> {
         let (mut scenarios, mut drivers, mut notices) = (Vec::new(), Vec::new(), Vec::new());
         for word in words {
@@ -109,15 +107,14 @@ impl Inputs {
         if security.is_secured() {
             scenario = scenario.with_security(security);
         }
-        prepare(&mut scenario);
-        let (mut scenario, conflicts) = with_flags(scenario)?;
-        if !scenario.faults.is_empty() && scenario.keys == 0 {
-            scenario.keys = KEYS_FOR_FAULTS;
-            notices.push(format!(
-                "records get {KEYS_FOR_FAULTS} keys, so that every partition is written during the \
-                 faults; set --keys to change that"
-            ));
+        let mut narrowed = None;
+        if let Some((max_latency_ms, effort)) = tuning {
+            scenario.prepare_tuning(max_latency_ms, effort);
+            narrowed = scenario.narrow_acks(&with_flags(scenario.clone())?.0);
         }
+        let (mut scenario, mut conflicts) = with_flags(scenario)?;
+        conflicts.extend(narrowed);
+        notices.extend(add_keys_for_faults(&mut scenario));
         notices.extend(check_trace(&scenario)?);
         Ok(Self {
             view: ScenarioView::of(&scenario),
@@ -151,6 +148,18 @@ impl Inputs {
     pub fn notices(&self) -> &[String] {
         &self.notices
     }
+}
+
+/// Gives keys to a scenario that has faults and no keys, and returns the notice.
+fn add_keys_for_faults(scenario: &mut Workload) -> Option<String> {
+    if scenario.faults.is_empty() || scenario.keys > 0 {
+        return None;
+    }
+    scenario.keys = KEYS_FOR_FAULTS;
+    Some(format!(
+        "records get {KEYS_FOR_FAULTS} keys, so that every partition is written during the faults; \
+         set --keys to change that"
+    ))
 }
 
 fn built_in_or_toml(word: &str) -> Result<Workload> {

@@ -1,5 +1,6 @@
 //! The settings and the values that `millrace bench tune` explores.
 
+use millrace_engine::text::split_setting;
 use millrace_net::client::error::{ClientError, Result};
 
 use super::{Content, Design, Mode, Workload, conflicts::PRODUCER_FIELDS, setting_name};
@@ -7,6 +8,9 @@ use crate::settings::setting;
 
 /// The values of `linger.ms` from which those are chosen that fit a latency limit.
 const LINGERS_MS: [u32; 9] = [1, 2, 10, 20, 50, 100, 200, 500, 1_000];
+
+/// The values of `acks` that are explored unless a flag chooses others.
+const ALL_ACKS: &str = "all,1,0";
 
 /// How much is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +51,7 @@ impl Workload {
             Effort::Quick => ("16384,131072", "0,5".to_owned(), "none,lz4", 0, 2),
         };
         self.vary = vec![
-            "acks=all,1,0".to_owned(),
+            format!("acks={ALL_ACKS}"),
             format!("batch.size={batches}"),
             format!("linger.ms={lingers}"),
             format!("compression.type={codecs}"),
@@ -55,6 +59,32 @@ impl Workload {
         (self.mode, self.design) = (Mode::Paced, Design::Grid);
         (self.warmup_s, self.duration_s, self.repetitions) = (warmup_s, 1, repetitions);
         self.limit.clear();
+    }
+
+    /// Leaves out the `acks` that `flagged`, which is this load with its flags, cannot be explored
+    /// with. Returns a notice if it does.
+    pub(super) fn narrow_acks(&mut self, flagged: &Self) -> Option<String> {
+        flagged.varied_values("acks").filter(|it| *it == ALL_ACKS)?;
+        let (acks, cause) = if flagged.has_transactions() {
+            ("all", "transactions need it")
+        } else if flagged.asks_for_idempotence() {
+            ("all", "enable.idempotence=true needs it")
+        } else if flagged.consumers == 0 {
+            ("all,1", "acks=0 needs a consumer")
+        } else {
+            return None;
+        };
+        self.vary[0] = format!("acks={acks}");
+        Some(format!("only acks={acks} is explored, because {cause}"))
+    }
+
+    /// Whether any point has `enable.idempotence=true`. Varied values win over a property.
+    fn asks_for_idempotence(&self) -> bool {
+        let settings = self.producer_property.iter().chain(&self.vary);
+        let last = settings
+            .filter_map(|it| split_setting(it))
+            .rfind(|it| it.0.trim_start_matches("producer:") == "enable.idempotence");
+        last.is_some_and(|it| it.1.split(',').any(|it| it.trim().eq_ignore_ascii_case("true")))
     }
 
     /// The load at these `settings` in place of its sweep.
