@@ -1,7 +1,6 @@
 //! The released items that cannot grow, as thin conversions to and from the types that can.
 //!
-//! Each is re-exported at its released path. Nothing else in this crate uses them, except that
-//! results are read and written through [`stored`].
+//! Each is re-exported at its released path. Nothing else in this crate uses them.
 
 /// Converts between a released struct and its growing twin. Fields that only the twin has get their
 /// defaults, and are dropped on the way back.
@@ -23,7 +22,7 @@ macro_rules! twins {
         }
 
         impl $twin {
-            pub(super) fn released(self) -> $released {
+            pub(crate) fn released(self) -> $released {
                 $released {
                     $($copied: self.$copied,)*
                     $($list: self.$list.into_iter().map(|it| it.released()).collect(),)*
@@ -38,4 +37,3 @@ pub mod report;
 pub mod result;
 pub mod run;
 pub mod scenario;
-pub mod stored;

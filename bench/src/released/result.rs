@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::Path};
 
 use serde::{Deserialize, Serialize};
 
-use super::stored;
+use crate::result::stored;
 use crate::result::{
     BacklogFigure, Delivery, Estimate, FaultDelivery, FaultFigures, FaultKind, FloorFigures, Gap,
     HeatMap, Knee, Latency, Manifest, Point, RepetitionFigures, RunFigures, SecondFigures, Stages,

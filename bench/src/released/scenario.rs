@@ -308,21 +308,11 @@ impl Scenario {
     }
 }
 
-/// What [`Inputs::scenario`] lends.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ScenarioView(Scenario);
-
-impl ScenarioView {
-    pub fn of(workload: &Workload) -> Self {
-        Self(workload.clone().released())
-    }
-}
-
 impl Inputs {
     /// The load, without the settings that were added after 0.3.0. [`Inputs::workload`] has all.
     #[must_use]
     pub fn scenario(&self) -> &Scenario {
-        &self.view.0
+        &self.view
     }
 }
 

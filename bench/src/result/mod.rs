@@ -14,6 +14,7 @@ mod read;
 #[cfg(test)]
 mod schema;
 mod series;
+pub(crate) mod stored;
 
 use std::collections::BTreeMap;
 

@@ -5,8 +5,8 @@ use std::path::Path;
 use millrace_engine::text::{self, FileKind, escape_controls};
 use serde::Deserialize;
 
+use super::stored;
 use super::{RunFigures, VERSION};
-use crate::released::stored;
 
 /// What every version of the structure has.
 #[derive(Deserialize)]

@@ -54,6 +54,7 @@ pub use tune::plan_tuning;
 use worker::Remote;
 pub use worker::{serve, serve_secured};
 
+pub use crate::records::Samples;
 use crate::{
     accounting::host,
     calendar,
@@ -62,10 +63,8 @@ use crate::{
     scenario::{Driver, Mode, Workload},
     target::Target,
 };
-pub use crate::{
-    records::Samples,
-    released::run::{Findings, check_knee},
-};
+
+pub use crate::released::run::{Findings, check_knee};
 
 /// Length of a load that preheats, in seconds, and how many of them Java's client gets.
 const PREHEAT_S: u64 = 5;

@@ -9,9 +9,10 @@ use millrace_net::client::{
 };
 
 use super::{
-    Effort, Overrides, Pattern, Workload, driver_file, library, openmessaging, yaml::Document,
+    Effort, Overrides, Pattern, Scenario, Workload, driver_file, library, openmessaging,
+    yaml::Document,
 };
-use crate::{arrivals::read_trace, released::scenario::ScenarioView};
+use crate::arrivals::read_trace;
 
 /// The number of keys for a scenario that has faults and no keys.
 const KEYS_FOR_FAULTS: u64 = 10_000;
@@ -20,7 +21,8 @@ const KEYS_FOR_FAULTS: u64 = 10_000;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Inputs {
     scenario: Workload,
-    pub(crate) view: ScenarioView,
+    /// What the released method `scenario` lends.
+    pub(crate) view: Scenario,
     bootstrap_servers: Option<String>,
     notices: Vec<String>,
     conflicts: Vec<String>,
@@ -117,7 +119,7 @@ impl Inputs {
         notices.extend(add_keys_for_faults(&mut scenario));
         notices.extend(check_trace(&scenario)?);
         Ok(Self {
-            view: ScenarioView::of(&scenario),
+            view: scenario.clone().released(),
             scenario,
             bootstrap_servers,
             notices,

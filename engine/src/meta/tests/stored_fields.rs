@@ -91,7 +91,10 @@ fn a_backup_has_subscriptions_and_the_effective_retention_of_tiered_topics() {
     let effective =
         [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "5000")];
     let marked = Overrides::from(effective.map(|it| (format!("@{}", it.0), it.1.to_owned())));
-    let has_them = |it: &MetaRecord| matches!(it, MetaRecord::TopicCreated { overrides, .. } if *overrides == marked);
+    let has_them = |it: &MetaRecord| match it {
+        MetaRecord::TopicCreated { overrides, .. } => *overrides == marked,
+        _ => false,
+    };
     assert!(stored.iter().any(has_them), "{stored:?}");
     let saved = Saved::decode(&bytes).expect("a backup");
     assert!(saved.others.contains(&subscription()));
