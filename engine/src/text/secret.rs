@@ -19,8 +19,9 @@ pub fn is_secret(setting_name: &str) -> bool {
     let last_word = name.rsplit('.').next().unwrap_or_default();
     // `print.key`, `parse.key` and `null.key` are options of the console tools.
     let is_record_key = matches!(name.as_str(), "key" | "print.key" | "parse.key" | "null.key");
-    // This one only says where the keys come from.
-    let is_source = name == "millrace.tier.credentials";
+    // These only say where the keys come from.
+    let is_source =
+        matches!(name.as_str(), "millrace.tier.credentials" | "millrace.tier.credentials.file");
     PARTS.iter().any(|part| name.contains(part)) && !is_source
         || LAST_WORDS.contains(&last_word) && !is_record_key
         || name.ends_with("oauthbearer.config")
