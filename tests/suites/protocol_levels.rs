@@ -82,7 +82,11 @@ fn an_upgraded_cluster_takes_only_the_levels_that_it_uses_until_it_is_finalized(
     });
     let earliest = "configs alter --group workers --add-config share.auto.offset.reset=earliest";
     wait_until_it_says(&cluster, earliest, "Completed");
-    wait_until_it_says(&cluster, "cluster status", "level 4; `millrace cluster finalize-upgrade`");
+    wait_until_it_says(
+        &cluster,
+        "cluster status",
+        "level 4; after all nodes are upgraded, `millrace",
+    );
 
     wait_until_it_says(
         &cluster,
