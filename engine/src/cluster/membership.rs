@@ -130,12 +130,13 @@ impl Membership {
         let Some(own) = &self.node.options().registration else { return };
         let (node, incarnation) = (own.node.0, own.incarnation);
         let is_withdrawn = self.node.health().is_withdrawn();
-        let request = match (self.node.registration().map(|it| it.is_fenced), self.node.phase()) {
+        let (registered, run) = (self.node.registration(), self.node.runs().number().unwrap_or(0));
+        let has_new_run = registered.as_ref().is_some_and(|it| it.run < run);
+        let request = match (registered.map(|it| it.is_fenced), self.node.phase()) {
             (None, Phase::Starting | Phase::Serving) => ControllerRequest::Register(
                 encode_records(&[MetaRecord::BrokerChanged(own.clone())]),
             ),
-            (Some(true), Phase::Serving) if !is_withdrawn => {
-                let run = self.node.runs().number().unwrap_or(0);
+            (Some(is_fenced), Phase::Serving) if (is_fenced || has_new_run) && !is_withdrawn => {
                 ControllerRequest::Unfence { node, incarnation, run }
             }
             (Some(false), Phase::Leaving) => ControllerRequest::Fence { node, incarnation },

@@ -176,6 +176,9 @@ impl Node {
         let begun = self.0.runs().begin(self.registered_run(), is_awaited).await;
         begun.inspect_err(|error| self.0.fail(error.clone()))?;
         self.0.enter_phase(Phase::Serving);
+        if self.0.runs().is_provisional() {
+            self.0.runtime().spawn(settle_run(self.0.clone()));
+        }
         let is_broker = self.0.options().registration.is_some();
         let is_online = || !is_broker || self.0.registration().is_some_and(|it| !it.is_fenced);
         self.0.until(|| is_online().then_some(())).await
@@ -231,6 +234,15 @@ impl Node {
         let handing_over = runtime.clone().enter(membership::hand_over_quorum(shared));
         runtime.within(HANDOVER_TIMEOUT, handing_over).await;
         shared.health().forget_shards();
+    }
+}
+
+/// Gives the run a number of its own once no partition waits for this node's earlier disks.
+async fn settle_run(node: Rc<Shared>) {
+    let is_awaited = || node.metadata().is_some_and(|it| awaits_a_lost_log(&it.image()));
+    node.runtime().wait_for(|| (!is_awaited()).then_some(())).await;
+    if node.phase() == Phase::Serving {
+        let _the_next_startup_does_it = node.runs().settle().await;
     }
 }
 

@@ -110,6 +110,16 @@ impl Runs {
             .await
     }
 
+    /// Whether this run has kept the last multiple, because a partition was waiting.
+    pub(super) fn is_provisional(&self) -> bool {
+        self.number.get().is_some_and(|number| !number.is_multiple_of(RUN_NUMBER_STEP))
+    }
+
+    /// Takes the next multiple after the wait has ended, so that these disks can be awaited later.
+    pub(super) async fn settle(&self) -> Result<()> {
+        self.store(next_run_number(self.number.get().expect("the run has begun")), false).await
+    }
+
     /// Stores that every log has been flushed and closed. It does nothing before [`Runs::begin`].
     pub(super) async fn end(&self) -> Result<()> {
         match self.number.get() {

@@ -262,6 +262,11 @@ fn a_restored_voter_that_votes_twice_in_a_term_loses_no_record() {
 }
 
 #[test]
+fn a_disk_that_has_replaced_a_lost_one_is_recognized_when_it_comes_back() {
+    run_two_mistakes(20_261_463).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
 fn each_bug_that_turns_an_operators_mistake_into_a_loss_is_caught() {
     let bugs = [
         (AnyBug::ElectWithoutComparingLogs, Mistake::KeepFollowersLog, NOT_SERVED),
