@@ -135,10 +135,11 @@ fn groups_resume_on_a_restored_cluster_and_deleted_keys_stay_deleted() {
     let expected = [records(0..14), vec![(14, "new".into(), "record".into())]].concat();
     assert_reads(&bootstrap, Isolation::Committed, &expected);
 
-    append(old.address(), 16..25);
+    // An upload that began before the lock-out would leave orphans until the next sweep.
     eventually("the old cluster is locked out", || {
         old.log().contains("another cluster").then_some(())
     });
+    append(old.address(), 16..25);
     wait_until_tidy(&store);
 }
 
