@@ -246,13 +246,13 @@ twins!(FaultResult, FaultFigures, copied: [
 ], lists: [], options: []);
 
 impl RunResult {
-    pub(super) fn figures(&self) -> RunFigures {
+    pub(crate) fn figures(&self) -> RunFigures {
         let mut figures = self.clone().grown();
         figures.targets.iter_mut().for_each(stored::decode);
         figures
     }
 
-    pub(super) fn of(mut figures: RunFigures) -> Self {
+    pub(crate) fn of(mut figures: RunFigures) -> Self {
         figures.targets.iter_mut().for_each(stored::encode);
         figures.released()
     }
