@@ -16,13 +16,13 @@ pub enum TierAction {
     /// Make this cluster the owner of its folders again.
     TakeBack,
     /// Forget all folders, and upload the local logs into new ones.
-    BeginAnew,
+    StartOver,
 }
 
 const ACTIONS: [(TierAction, &str); 3] = [
     (TierAction::RestoreOnly, "only"),
     (TierAction::TakeBack, "take-back"),
-    (TierAction::BeginAnew, "begin-anew"),
+    (TierAction::StartOver, "start-over"),
 ];
 
 const OPTIONS: [&str; 3] = ["read-only", "take-over", "fall-back"];

@@ -130,8 +130,8 @@ fn a_cluster_begins_anew_in_an_empty_bucket() {
     broker.restart_with(&pairs(&second.settings(), &[]));
     wait_for_problem(&broker.bootstrap(), "names the wrong bucket");
     let refusal = complaint(&against(&broker.bootstrap(), &["tier", "take-back", "--yes"]));
-    assert!(refusal.contains("begin-anew"), "{refusal}");
-    succeeds(&broker.bootstrap(), &["tier", "begin-anew", "--yes"]);
+    assert!(refusal.contains("start-over"), "{refusal}");
+    succeeds(&broker.bootstrap(), &["tier", "start-over", "--yes"]);
     append(broker.address(), 13..21);
     wait_until_at_least(broker.address(), EARLIEST_LOCAL, 16);
     assert_has(&broker, 8..21);

@@ -38,7 +38,7 @@ pub enum Tier {
     /// Give up the records that are only in the old bucket, and begin with the brokers' present one
     ///
     /// The tiered topics upload their local logs into new folders. The old folders are kept.
-    BeginAnew(Box<ownership::Ownership>),
+    StartOver(Box<ownership::Ownership>),
 }
 
 impl Tier {
@@ -49,7 +49,7 @@ impl Tier {
             Self::Restore(command) => command.run(),
             Self::Rebuild(command) => command.run(),
             Self::TakeBack(command) => command.run(TierAction::TakeBack),
-            Self::BeginAnew(command) => command.run(TierAction::BeginAnew),
+            Self::StartOver(command) => command.run(TierAction::StartOver),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `millrace tier take-back` and `millrace tier begin-anew`. The brokers do the work.
+//! `millrace tier take-back` and `millrace tier start-over`. The brokers do the work.
 
 use clap::Args;
 use millrace_engine::config::{TierAction, TierRequest};
@@ -42,7 +42,7 @@ impl Ownership {
                 }
                 return Err(Failure::line(
                     "the bucket has none of this cluster's folders; check millrace.tier.url, or \
-                     run `millrace tier begin-anew`",
+                     run `millrace tier start-over`",
                 ));
             }
             Ok(statuses.iter().any(|it| !it.may_write).then(|| "use the bucket".to_owned()))

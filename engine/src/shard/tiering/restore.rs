@@ -1,5 +1,5 @@
 //! The tasks of `millrace tier`: filling a cluster from a metadata backup, taking a bucket back,
-//! and beginning anew. After a restore, the leaders start from their manifests.
+//! and starting over. After a restore, the leaders start from their manifests.
 //!
 //! ACLs and users come first, so that no topic is ever unprotected. `__consumer_offsets` comes
 //! last, because a coordinator forgets the offsets of topics that do not exist.
@@ -40,7 +40,7 @@ pub(super) async fn run<E: Env>(worker: &Worker<E>, value: &str) -> Result<bool>
     let task = Task { worker, image, value, request, named, owner };
     let may_go_on = worker.is_read_only() || worker.shared().writer().is_some();
     match task.request.action {
-        TierAction::BeginAnew => task.begin_anew().await?,
+        TierAction::StartOver => task.start_over().await?,
         TierAction::TakeBack if named == owner => Box::pin(task.replace_root()).await?,
         _ if !may_go_on => return Ok(false),
         TierAction::TakeBack => Box::pin(task.take_back()).await?,
@@ -192,7 +192,7 @@ impl<E: Env> Task<'_, E> {
     }
 
     /// The root goes last, together with the request, so that no new tier is forgotten.
-    async fn begin_anew(&self) -> Result<()> {
+    async fn start_over(&self) -> Result<()> {
         let others =
             self.image.tiers().filter(|it| it.id != self.owner && self.named == self.owner);
         self.submit(others.map(|tier| RestoreStep::Forget(tier.id)).collect::<Vec<_>>()).await?;

@@ -259,7 +259,7 @@ const OF_THE_BUCKET: [(TierProblem, &str, &str); 6] = [
         TierProblem::LockedOut,
         "changes nothing in its bucket",
         "Check millrace.tier.url. If this cluster is the one to keep, stop the other one and run \
-         `millrace tier take-back`. `millrace tier begin-anew` gives the bucket's records up.",
+         `millrace tier take-back`. `millrace tier start-over` gives the bucket's records up.",
     ),
     (
         TierProblem::BackupStalled,
