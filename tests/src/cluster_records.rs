@@ -181,6 +181,13 @@ impl Cluster {
         self.read(topic, 0).into_iter().map(|(_, _, value)| value).collect()
     }
 
+    /// Waits until a node has the directory of a partition such as `orders-0`. A member lists a new
+    /// topic before it creates the files.
+    pub fn wait_for_directory(&mut self, partition: &str, node: i32) {
+        let path = self.node(node).data_dir().join(partition).join("partition.metadata");
+        eventually(&format!("node {node} has {partition}"), || path.exists().then_some(()));
+    }
+
     /// Waits until these nodes store the same batches of a partition such as `orders-0`.
     pub fn wait_for_equal_replicas(&mut self, partition: &str, nodes: &[i32]) {
         eventually(&format!("{nodes:?} store the same batches of {partition}"), || {

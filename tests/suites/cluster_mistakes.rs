@@ -91,6 +91,7 @@ fn partitions_wait_for_volumes_that_were_not_mounted() {
     let topics = [("pair", &[2, 3][..]), ("single", &[2]), ("unused", &[3, 2])];
     topics.iter().for_each(|(name, replicas)| cluster.create_topic(name, &[replicas], &[]));
     ["pair", "single"].iter().for_each(|topic| write(&mut cluster, topic, &["one", "two"]));
+    [2, 3].into_iter().for_each(|id| cluster.wait_for_directory("unused-0", id));
     for order in [[2, 3], [3, 2]] {
         stop(&mut cluster, &[2, 3]);
         order.iter().for_each(|id| unmount(cluster.node(*id)));
@@ -409,9 +410,9 @@ fn the_log_start_of_an_unclean_leader_deletes_no_other_records() {
         assert_eq!(cluster.admin().delete_records(name, 0, start).expect("a deletion"), start);
     }
     cluster.node(3).start();
+    topics.iter().for_each(|(name, _)| _ = cluster.wait_for_isr(name, &[2, 3]));
+    let kept = set_aside(cluster.node(3));
     for (name, _) in topics {
-        cluster.wait_for_isr(name, &[2, 3]);
-        let kept = set_aside(cluster.node(3));
         assert_eq!(values(name).map(|it| kept.contains(&it)), [true; 2], "{name}");
     }
 }

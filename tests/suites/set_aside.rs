@@ -187,6 +187,7 @@ fn a_broker_deletes_only_what_it_has_seen_deleted() {
     cluster.create_topic("moved", &[&[1]], &[]);
     cluster.create_topic("left", &[&[1, 2]], &[]);
     cluster.append("deleted", &[("", "unwanted")]);
+    cluster.wait_for_directory("left-0", 2);
     cluster.node(2).kill();
     let link = Connection::open(cluster.node(1).address());
     link.and_then(|mut it| it.delete_topic("deleted")).expect("deleted");
@@ -237,6 +238,7 @@ fn a_corrupt_replica_waits_while_the_budget_is_exceeded() {
     let mut cluster = Cluster::start_steady(&[("millrace.set.aside.max.bytes", "10")]);
     cluster.create_topic("t", &[&[1, 2], &[1, 2]], &[]);
     cluster.append("t", &[("", "precious")]);
+    cluster.wait_for_directory("t-1", 2);
     assert!(cluster.node(2).stop(Signal::Terminate).success());
     let data = cluster.node(2).data_dir().to_owned();
     let path = plant(&data, &batch(0, None, None, Codec::None));

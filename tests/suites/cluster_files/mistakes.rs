@@ -162,7 +162,12 @@ fn a_broker_that_runs_during_a_recovery_keeps_the_topics_that_the_survivor_lacks
     let mut cluster = running(4, 3);
     cluster.node(3).kill();
     assert_one_cluster(&mut cluster, "late", &[4]);
+    let logged = cluster.node(4).log().len();
     [1, 2].iter().for_each(|id| wipe(cluster.node(*id)));
+    // The recovery would be cancelled while the broker still reports a working quorum.
+    eventually("the broker has noticed the loss of the quorum", || {
+        cluster.node(4).log()[logged..].contains("waiting for the quorum").then_some(())
+    });
     recover(cluster.node(3));
     cluster.node(3).start();
     eventually("the broker exits", || {
