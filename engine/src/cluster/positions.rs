@@ -2,7 +2,8 @@
 //!
 //! Raft assumes that no log goes back, but an operator can restore or replace one. Every node is
 //! therefore a witness of the last entry that it knows to be committed. Two nodes whose committed
-//! entries differ have *diverged*, and refuse each other until one of them restarts.
+//! entries differ have *diverged*, and refuse each other until one of them restarts, or takes the
+//! metadata of a recovered quorum.
 
 use std::{
     cell::{Cell, OnceCell, RefCell},
@@ -58,7 +59,10 @@ impl Positions {
     }
 
     pub(super) fn set_own(&self, position: Position) {
-        self.own.set(Some(position));
+        let before = self.own.replace(Some(position));
+        if before.is_some_and(|before| has_recovered(&before, &position)) {
+            self.by_node.borrow_mut().retain(|_, heard| heard.relation != Relation::Diverged);
+        }
     }
 
     pub(super) fn set_lookup(&self, lookup: Lookup) {
@@ -81,11 +85,12 @@ impl Positions {
     pub(super) fn note(&self, own: &Heartbeat, report: &PositionReport) {
         let (sender, position) = (&report.sender, report.position);
         let Some(own_position) = self.own().filter(|it| it.last.is_some()) else { return };
+        let diverged = self.heard_as(sender, Relation::Diverged);
         let relation = if own.is_rival_of(sender) {
             Relation::Rival
         } else if own.cluster_id != sender.cluster_id || own.node == sender.node {
             return;
-        } else if self.has_diverged(sender) {
+        } else if diverged.is_some_and(|before| !has_recovered(&before.position, &position)) {
             Relation::Diverged
         } else if self.differ(&own_position, &position) {
             report_divergence(sender.node);
@@ -170,6 +175,16 @@ impl Positions {
         self.recent_as(Relation::SameLog)
     }
 
+    /// The last position of each node with the same log, however long ago it was reported.
+    pub(super) fn latest(&self) -> Vec<Position> {
+        let by_node = self.by_node.borrow();
+        by_node
+            .values()
+            .filter(|it| it.relation == Relation::SameLog)
+            .map(|it| it.position)
+            .collect()
+    }
+
     fn recent_as(&self, relation: Relation) -> Vec<Position> {
         let (now, by_node) = (self.runtime.now(), self.by_node.borrow());
         let is_wanted = |it: &&Heard| it.relation == relation && now <= it.at + RECENTLY_HEARD;
@@ -183,6 +198,12 @@ impl Positions {
         let others = by_node.iter().filter(|(_, it)| it.relation == Relation::SameLog);
         others.filter_map(|(node, it)| Some((it.committed?, *node))).chain(own).max()
     }
+}
+
+/// Whether a node has replaced its log with that of a recovered quorum between two positions.
+fn has_recovered(before: &Position, after: &Position) -> bool {
+    let recoveries = |position: &Position| position.committed.map(|it| it.id.recoveries());
+    recoveries(before).is_some_and(|count| Some(count) < recoveries(after))
 }
 
 fn report_divergence(node: i32) {

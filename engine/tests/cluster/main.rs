@@ -262,6 +262,11 @@ fn a_restored_voter_that_votes_twice_in_a_term_loses_no_record() {
 }
 
 #[test]
+fn nodes_that_had_diverged_accept_each_other_after_both_have_followed_a_recovery() {
+    run_two_mistakes(20_263_574).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
 fn a_disk_that_has_replaced_a_lost_one_is_recognized_when_it_comes_back() {
     run_two_mistakes(20_261_463).unwrap_or_else(|violation| panic!("{violation}"));
 }

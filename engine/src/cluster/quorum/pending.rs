@@ -28,7 +28,8 @@ pub(super) async fn settle(
     peers.update_own(|own| own.set_cluster(cluster_id, old.origin()));
     listen(peers, &old.addresses().chain(seeds).map(String::as_str).collect()).await;
     let objection = |it: &Position| Some((it.member.node, objection(&own, it)?));
-    if let Some((node, reason)) = peers.positions().recent().iter().find_map(objection) {
+    // A node that stalls at this moment has not withdrawn its objection.
+    if let Some((node, reason)) = peers.positions().latest().iter().find_map(objection) {
         crate::notice!(
             "millrace: recover-quorum is cancelled, because node {node} {reason}; this node joins \
              that quorum with its old metadata"

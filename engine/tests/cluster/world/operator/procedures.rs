@@ -45,7 +45,11 @@ impl World {
                 (0..self.loads.len()).try_for_each(|load| self.resolve_refusal(load))?;
             }
         }
-        self.run_until("the cluster has recovered", Self::is_healthy)
+        self.run_until("the cluster has recovered", Self::is_healthy).map_err(|violation| {
+            let processes = self.machines.iter().filter_map(Machine::process);
+            let quorums: Vec<_> = processes.map(|it| it.status().quorum()).collect();
+            format!("{violation}; the nodes see these quorums: {quorums:?}")
+        })
     }
 
     pub(super) fn ask_for_elections(&mut self) {
