@@ -519,5 +519,6 @@ pub(crate) const BUCKET_LIST_OFFSETS_WAIT: Duration = Duration::from_secs(10);
 /// How often a member's shards look whether they are to upload the rest before a shutdown.
 pub(crate) const BUCKET_STOP_POLL: Duration = Duration::from_millis(100);
 
-/// How long that can delay the handover of its partitions.
+/// How long that can delay the handover of its partitions, and how long a shard waits for the last
+/// uploads of the others.
 pub(crate) const BUCKET_STOP_WAIT: Duration = Duration::from_secs(7);

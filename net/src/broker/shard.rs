@@ -63,7 +63,7 @@ pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
     }
     serve(&broker, &connections, AddressLimit::new(plan.address_counts.clone())).await;
     if let Some(tiering) = tiering {
-        tiering.end().await;
+        super::tiering::stop(&env, &plan, tiering).await;
     }
     race(listed.wait(), env.sleep(limits::DRAIN_DEADLINE)).await;
     let closed = shard.close().await;

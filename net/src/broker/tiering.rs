@@ -28,6 +28,8 @@ pub(super) struct LastUploads {
     is_requested: AtomicBool,
     /// The shards that have yet to do it.
     left: AtomicUsize,
+    /// The shards that have yet to finish each of the two steps of [`stop`].
+    stopping: [AtomicUsize; 2],
 }
 
 impl LastUploads {
@@ -68,6 +70,9 @@ pub(super) fn start(shard: &Shard<RealEnv>, plan: &Plan) -> Option<TieringStop> 
     let tiering = Tiering::new(Rc::new(store), Box::new(move |it| meta.enqueue(it)), bytes);
     let tiering = place(&plan.config.log_dirs[0]).into_iter().fold(tiering, Tiering::at_place);
     shard.env().spawn_background(shard.clone().run_tiering(tiering.stopped_by(stop.clone())));
+    for shards in &plan.last_uploads.stopping {
+        shards.fetch_add(1, Ordering::AcqRel);
+    }
     if plan.member.is_some() {
         let (uploads, env, stop) = (plan.last_uploads.clone(), shard.env().clone(), stop.clone());
         uploads.left.fetch_add(1, Ordering::AcqRel);
@@ -80,4 +85,20 @@ pub(super) fn start(shard: &Shard<RealEnv>, plan: &Plan) -> Option<TieringStop> 
         });
     }
     Some(stop)
+}
+
+/// Uploads the rest, and ends the shard's tiering. The shards take each step together, because the
+/// first one gives the others' topics their manifests, and a change of the metadata needs them all.
+pub(super) async fn stop(env: &RealEnv, plan: &Plan, tiering: TieringStop) {
+    let wait_for_others = async |step: usize| {
+        let (left, began) = (&plan.last_uploads.stopping[step], Instant::now());
+        left.fetch_sub(1, Ordering::AcqRel);
+        while left.load(Ordering::Acquire) > 0 && began.elapsed() < BUCKET_STOP_WAIT {
+            env.sleep(BUCKET_STOP_POLL / 10).await;
+        }
+    };
+    tiering.upload_rest().await;
+    wait_for_others(0).await;
+    tiering.end().await;
+    wait_for_others(1).await;
 }

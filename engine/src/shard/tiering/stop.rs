@@ -18,32 +18,35 @@ use crate::{
 /// Serves the requests of a [`super::TieringStop`], if the shard has one.
 pub(super) async fn run<E: Env>(worker: Rc<Worker<E>>) {
     let Some(steps) = worker.steps() else { return };
-    while worker.phase() != Phase::Ended {
+    let (env, mut is_done) = (worker.env(), false);
+    loop {
         steps.requested.wait().await;
-        let (env, is_last) = (worker.env(), steps.is_last.get());
+        if steps.is_last.get() {
+            break;
+        }
         worker.set_phase(Phase::Hurrying);
-        let is_done = race(upload_rest(&worker), env.sleep(TIER_STOP_WAIT)).await.is_some();
+        is_done = race(upload_rest(&worker), env.sleep(TIER_STOP_WAIT)).await.is_some();
         if !is_done {
             crate::notice!(
                 "millrace: stopping before the bucket has all records; they stay on disk"
             );
         }
-        worker.set_phase(if is_last { Phase::Leaving } else { Phase::Running });
-        let is_first = worker.context().id() == ShardId(0);
-        let is_sound = worker.shared().problems().is_empty();
-        if let Some(root) = worker.shared().writer().filter(|_| is_last && is_first && is_sound) {
-            let limit = env.sleep(if is_done { TIER_STOP_WAIT } else { TIER_STOP_WAIT / 4 });
-            let _its_successor_asks = race(Box::pin(leave(&worker, root)), limit).await;
-        }
-        if is_last {
-            worker.set_phase(Phase::Ended);
-        }
-        // A request to end may have come during one that was only for uploads.
-        if is_last == steps.is_last.get() {
+        worker.set_phase(Phase::Running);
+        // A request to end may have come meanwhile.
+        if !steps.is_last.get() {
             steps.requested.rearm();
             steps.served.fire();
         }
     }
+    worker.set_phase(Phase::Leaving);
+    let is_first = worker.context().id() == ShardId(0);
+    let is_sound = worker.shared().problems().is_empty();
+    if let Some(root) = worker.shared().writer().filter(|_| is_first && is_sound) {
+        let limit = env.sleep(if is_done { TIER_STOP_WAIT } else { TIER_STOP_WAIT / 4 });
+        let _its_successor_asks = race(Box::pin(leave(&worker, root)), limit).await;
+    }
+    worker.set_phase(Phase::Ended);
+    steps.served.fire();
 }
 
 /// Completes when the bucket has the stable records of this moment, as far as it can get them.

@@ -102,15 +102,21 @@ pub(super) struct Steps {
 impl TieringStop {
     /// Uploads the records that wait for `millrace.tier.upload.ms`.
     pub async fn upload_rest(&self) {
+        if !self.0.is_last.get() {
+            self.request().await;
+        }
+    }
+
+    async fn request(&self) {
         self.0.served.rearm();
         self.0.requested.fire();
         self.0.served.wait().await;
     }
 
-    /// Does the same, notes the shutdown in the bucket, and ends the tasks.
+    /// Notes the shutdown in the bucket, and ends the tasks.
     pub async fn end(&self) {
         self.0.is_last.set(true);
-        self.upload_rest().await;
+        self.request().await;
     }
 }
 
