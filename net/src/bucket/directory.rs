@@ -150,7 +150,11 @@ impl Directory {
         }
         let folder = path.parent().expect("a key is inside the directory");
         let is_new = !folder.try_exists()?;
-        fs::create_dir_all(folder)?;
+        // The root is left out, so that one which has just been moved away is not created again.
+        let below_root: Vec<_> = folder.ancestors().take_while(|it| **it != *self.root).collect();
+        for folder in below_root.into_iter().rev().filter(|it| !it.exists()) {
+            fs::create_dir(folder)?;
+        }
         fs::rename(temporary, &path)?;
         // The next writer finds the folder, and does not sync its name again.
         let _lock = is_new.then_some(lock);
