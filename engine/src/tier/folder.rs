@@ -19,6 +19,7 @@ use crate::{
     limits::{
         TIER_LATE_PAGING_RANGES, TIER_OBJECT_BYTES_MAX, TIER_PAGE_RANGES, TIER_REQUESTS_AT_ONCE,
     },
+    meta::SavedTopic,
     planted::{AnyBug, is_planted},
     types::{LeaderEpoch, Offset, PartitionIndex, Tier, TierId},
 };
@@ -60,6 +61,15 @@ impl Folder {
         Self { bucket: bucket.clone(), path: format!("{}/{}", tier.folder(), partition.0).into() }
     }
 
+    /// The folders of all partitions of a topic in a metadata backup, each with whether it must
+    /// have a manifest. The others may have one too, because uploads can begin before the backup
+    /// that counts their manifests is written.
+    pub(super) fn of_topic(bucket: &Rc<dyn Bucket>, topic: &SavedTopic) -> Vec<(Self, bool)> {
+        let Some(tier) = &topic.tier else { return Vec::new() };
+        let indexes = (0..).map(PartitionIndex).take(topic.partitions);
+        indexes.map(|index| (Self::new(bucket, tier, index), tier.is_ready(index))).collect()
+    }
+
     pub(super) fn path(&self) -> &str {
         &self.path
     }
@@ -82,6 +92,12 @@ impl Folder {
     pub(crate) async fn manifest(&self) -> Result<Claimed> {
         let found = self.find_manifest().await?;
         found.ok_or_else(|| failure(&self.key(MANIFEST), &BucketError::Missing))
+    }
+
+    /// Whether it has no object at all.
+    pub(super) async fn is_unused(&self) -> Result<bool> {
+        let listed = self.bucket.list(&self.path, None).await;
+        Ok(listed.map_err(|error| failure(&self.path, &error))?.0.is_empty())
     }
 
     /// Gives the folder an empty manifest, unless it has one.

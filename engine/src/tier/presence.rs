@@ -16,7 +16,7 @@ use crate::{
     io::bucket::{Bucket, BucketError, Condition, Version},
     limits::{TIER_CHECK_INTERVAL, TIER_RESPONSE_INTERVALS},
     log::Format,
-    types::{NodeId, PartitionIndex, TierId},
+    types::{NodeId, TierId},
 };
 
 const FORMAT: Format = Format { magic: *b"MRTN", version: 1 };
@@ -175,11 +175,9 @@ pub async fn find_living_owner(
     (own, now_ms): (&str, i64),
     pause: impl AsyncFn(Duration),
 ) -> Result<Option<String>> {
-    let tiers = backup.topics().filter(|it| topics(&it.name)).filter_map(|it| it.tier.as_ref());
-    let folders = tiers.flat_map(|tier| {
-        (0..tier.ready).map(|index| Folder::new(bucket, tier, PartitionIndex(index.cast_signed())))
-    });
-    let folders: Vec<_> = folders.collect();
+    let topics = backup.topics().filter(|it| topics(&it.name));
+    let folders = topics.flat_map(|topic| Folder::of_topic(bucket, topic));
+    let folders: Vec<_> = folders.map(|(folder, _)| folder).collect();
     let read = async |folder: Folder| {
         let found = if_intact(folder.find_manifest().await)?.flatten();
         Ok(found.map(|it| *it.0.writer()).filter(|it| TierId::parse(own) != Some(it.owner)))

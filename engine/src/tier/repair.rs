@@ -58,10 +58,10 @@ pub async fn rebuild(
     (topic, partition): (&str, i32),
     options: &RebuildOptions,
 ) -> Result<Option<Rebuilt>> {
-    let tier = backup.topics().find(|it| it.name == topic).and_then(|it| it.tier.as_ref());
-    let (index, owner) = (PartitionIndex(partition), backup.root().id);
-    let Some(tier) = tier.filter(|tier| tier.is_ready(index)) else { return Ok(None) };
-    let folder = Folder::new(bucket, tier, index);
+    let has_partition = |count| usize::try_from(partition).is_ok_and(|index| index < count);
+    let topic = backup.topics().find(|it| it.name == topic && has_partition(it.partitions));
+    let Some(tier) = topic.and_then(|it| it.tier.as_ref()) else { return Ok(None) };
+    let (folder, owner) = (Folder::new(bucket, tier, PartitionIndex(partition)), backup.root().id);
     let (found, condition) = folder.any_manifest().await?;
     let mut manifest = found.clone().unwrap_or_else(|| Manifest::empty(owner, options.now_ms));
     folder.check_writer(&manifest, owner, LeaderEpoch(i32::MAX))?;

@@ -112,7 +112,7 @@ async fn survey_topic(
         let folder = Folder::new(bucket, tier, index);
         let found = async {
             let found = match folder.find_manifest().await? {
-                None if !tier.is_ready(index) => return Ok(None),
+                None if !tier.is_ready(index) && folder.is_unused().await? => return Ok(None),
                 None => folder.manifest().await?,
                 Some(found) => found,
             };

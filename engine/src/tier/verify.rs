@@ -15,7 +15,7 @@ use crate::{
     io::bucket::{Bucket, BucketError},
     limits::TIER_OBJECT_BYTES_MAX,
     log::FRAME_BYTES,
-    types::{PartitionIndex, Tier},
+    types::Tier,
 };
 
 /// What [`verify`] has found.
@@ -57,13 +57,15 @@ pub async fn verify(
     let listed = bucket.folders().await;
     let mut folders = listed.map_err(|error| failure("the list of folders", &error))?;
     for backup in backups {
-        let live = backup.topics().filter_map(|topic| topic.tier.as_ref());
-        for tier in live.clone() {
-            for index in 0..tier.ready {
-                let folder = Folder::new(bucket, tier, PartitionIndex(index.cast_signed()));
-                Box::pin(found.add_partition(&folder, tier.is_backup, reads_parts)).await?;
+        for topic in backup.topics() {
+            let is_backup = topic.tier.as_ref().is_some_and(|tier| tier.is_backup);
+            for (folder, is_ready) in Folder::of_topic(bucket, topic) {
+                if is_ready || !folder.is_unused().await? {
+                    Box::pin(found.add_partition(&folder, is_backup, reads_parts)).await?;
+                }
             }
         }
+        let live = backup.topics().filter_map(|topic| topic.tier.as_ref());
         let deleted: Vec<_> = backup.saved().deleted.iter().map(Tier::folder).collect();
         found.deleted_folders.extend(folders.extract_if(.., |name| deleted.contains(name)));
         let known: Vec<_> = live.chain([&backup.root()]).map(Tier::folder).collect();

@@ -69,3 +69,28 @@ fn a_drill_reads_a_live_bucket_and_sends_no_write() {
     rehearse(&store.settings(), live.address());
     wait_for_health(&live.bootstrap());
 }
+
+#[test]
+fn a_drill_that_is_started_without_its_setting_sends_no_write_until_it_takes_the_bucket() {
+    let store = Mock::start();
+    let mut old = start(&store.settings(), &[AT_ONCE]);
+    fill(&old);
+    stop_when_uploaded(&mut old);
+    let proxy = ReadOnlyProxy::start(&store.settings());
+    let mut drill = start(&proxy.settings(), &[AT_ONCE, ("millrace.tier.read.only", "true")]);
+    json(&restore(&proxy.settings(), &drill.bootstrap(), &["--read-only"]));
+    drill.stop(Signal::Terminate);
+    drill.restart_with(&[("millrace.tier.read.only", "false")]);
+    append(drill.address(), 13..17);
+    wait_for_problem(&drill.bootstrap(), "filled by a read-only restore");
+    assert_has(&drill, 0..17);
+    drill.stop(Signal::Terminate);
+    assert_eq!(proxy.writes(), [""; 0]);
+
+    drill.restart_with(&pairs(&store.settings(), &[("millrace.tier.read.only", "false")]));
+    let output = against(&drill.bootstrap(), &["tier", "take-back", "--yes"]);
+    assert!(output.status.success(), "{output:?}");
+    wait_until_at_least(drill.address(), LATEST_TIERED, 16);
+    wait_for_health(&drill.bootstrap());
+    assert_has(&drill, 0..17);
+}

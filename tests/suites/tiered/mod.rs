@@ -91,6 +91,12 @@ impl Directory {
         copy
     }
 
+    /// The metadata backup of its only cluster.
+    fn backup(&self) -> PathBuf {
+        let folders = fs::read_dir(self.path()).expect("our own folder").flatten();
+        folders.map(|it| it.path().join("metadata")).find(|it| it.is_file()).expect("a backup")
+    }
+
     /// The objects of all topics with this name that end in `suffix`, in the order of their keys.
     fn objects(&self, topic: &str, suffix: &str) -> Vec<PathBuf> {
         let entries =
@@ -258,6 +264,21 @@ fn fill(broker: &Broker) {
     append(broker.address(), 0..13);
     wait_until_at_least(broker.address(), LATEST_TIERED, 11);
     wait_until_at_least(broker.address(), EARLIEST_LOCAL, 8);
+}
+
+/// Stops a broker cleanly, with all of its records and its metadata in the bucket. A slow host may
+/// need more than the time that one shutdown allows.
+fn stop_when_uploaded(broker: &mut Broker) {
+    const GAVE_UP: &str = "stopping before the bucket";
+    eventually("the bucket has all", || {
+        let before = broker.log().matches(GAVE_UP).count();
+        broker.stop(Signal::Terminate);
+        if broker.log().matches(GAVE_UP).count() == before {
+            return Some(());
+        }
+        broker.restart();
+        None
+    });
 }
 
 fn assert_has(broker: &Broker, offsets: std::ops::Range<i64>) {

@@ -38,12 +38,64 @@ fn a_restore_refuses_a_running_owner_and_a_take_over_can_be_undone() {
     assert!(kept.contains(".part"), "the other cluster's record is kept: {kept}");
 }
 
+/// Two running nodes, of which the second has taken the bucket after four records of the first.
+/// Both keep their whole logs on disk.
+fn taken_over(bucket: &Directory) -> (Broker, Broker) {
+    let [old, new] = [(); 2].map(|()| start(&bucket.settings(), &[AT_ONCE]));
+    try_create(old.address(), TOPIC, &[TIERED[0], TIERED[1], TIERED[3]]).expect("a topic");
+    append(old.address(), 0..4);
+    wait_until_at_least(old.address(), LATEST_TIERED, 3);
+    json(&restore(&bucket.settings(), &new.bootstrap(), &["--take-over"]));
+    wait_for_problem(&old.bootstrap(), "bucket_locked_out");
+    (old, new)
+}
+
+fn append_foreign(broker: &Broker, offsets: std::ops::Range<i64>) {
+    for offset in offsets.clone() {
+        let batch = batch((-1, -1), &[("foreign", &value(offset))]);
+        assert_eq!(produce(broker.address(), TOPIC, (-1, 100_000), &batch), Ok(offset));
+    }
+    wait_until_at_least(broker.address(), LATEST_TIERED, offsets.end - 1);
+}
+
+#[test]
+fn a_take_back_keeps_the_local_records_that_the_other_cluster_has_deleted_from_the_bucket() {
+    let bucket = Directory::new();
+    let (old, mut new) = taken_over(&bucket);
+    append(old.address(), 4..13);
+    append_foreign(&new, 4..12);
+    assert_eq!(admin(new.address()).delete_records(TOPIC, 0, 10).expect("they are deleted"), 10);
+    new.kill();
+    succeeds(&old.bootstrap(), &["tier", "take-back", "--yes"]);
+    append(old.address(), 13..14);
+    wait_until_at_least(old.address(), LATEST_TIERED, 13);
+    assert_has(&old, 0..14);
+    wait_for_health(&old.bootstrap());
+}
+
+#[test]
+fn a_cluster_that_has_lost_the_bucket_to_a_take_back_serves_no_foreign_record() {
+    let bucket = Directory::new();
+    let (old, mut new) = taken_over(&bucket);
+    alter(new.address(), &[TIERED[2]]).expect("it is valid");
+    append_foreign(&new, 4..17);
+    wait_until_at_least(new.address(), EARLIEST_LOCAL, 12);
+    append(old.address(), 4..21);
+    succeeds(&old.bootstrap(), &["tier", "take-back", "--yes"]);
+    wait_until_at_least(old.address(), LATEST_TIERED, 20);
+    new.kill();
+    new.restart();
+    wait_for_problem(&new.bootstrap(), "has other records at its offsets");
+    assert_eq!(super::faults::fetch(new.address(), 6, 200), (ErrorCode::None, 0));
+    assert_has(&old, 0..21);
+}
+
 #[test]
 fn a_restore_refuses_brokers_that_use_another_bucket_than_the_one_it_has_surveyed() {
     let bucket = Directory::new();
     let mut old = start(&bucket.settings(), &[]);
     fill(&old);
-    old.stop(Signal::Terminate);
+    stop_when_uploaded(&mut old);
     let (copy, manifest) = (bucket.copy(), bucket.objects(TOPIC, "manifest").remove(0));
     let before = fs::read(&manifest).expect("it is there");
     let wrong = start(&bucket.settings(), &[]);
@@ -76,10 +128,12 @@ fn a_copy_of_a_disk_changes_nothing_in_the_bucket_of_the_live_node() {
     let [stopped, frozen] = ["stopped", "frozen"].map(|name| bucket.0.path().join(name));
     let mut live = start(&bucket.settings(), &[AT_ONCE]);
     fill(&live);
-    live.stop(Signal::Terminate);
+    stop_when_uploaded(&mut live);
     copy_folder(live.data_dir(), &stopped);
     live.restart();
-    wait_until_at_least(live.address(), LATEST_TIERED, 12);
+    // A new manifest shows that the live node has signed on again.
+    try_create(live.address(), "later", &TIERED).expect("a topic");
+    eventually("it has a manifest", || bucket.objects("later", "manifest").pop());
     wait_until_tidy(&bucket.settings());
     // This copy has all that the live node has, so only the question tells them apart.
     assert!(millrace_tests::kernel::signal(live.pid(), Signal::Stop));
@@ -97,7 +151,7 @@ fn a_node_from_an_older_disk_backup_keeps_its_records_until_it_has_taken_the_buc
     let bucket = Directory::new();
     let (store, older) = (bucket.settings(), bucket.0.path().join("older"));
     let mut first = start(&store, &[]);
-    first.stop(Signal::Terminate);
+    stop_when_uploaded(&mut first);
     copy_folder(first.data_dir(), &older);
     first.restart();
     for name in ["a", "b", "c", "d"] {
@@ -120,7 +174,7 @@ fn a_node_from_an_older_disk_backup_keeps_its_records_until_it_has_taken_the_buc
 }
 
 #[test]
-fn a_cluster_begins_anew_in_an_empty_bucket() {
+fn a_cluster_starts_over_in_an_empty_bucket() {
     let (first, second) = (Directory::new(), Directory::new());
     let mut broker = start(&first.settings(), &[]);
     fill(&broker);
@@ -140,21 +194,28 @@ fn a_cluster_begins_anew_in_an_empty_bucket() {
 }
 
 #[test]
+fn a_clean_stop_right_after_the_first_start_uploads_the_topics_of_all_shards() {
+    let bucket = Directory::new();
+    let mut broker = start(&bucket.settings(), &[]);
+    let topics = ["a", "b", "c", "d"];
+    for topic in topics {
+        try_create(broker.address(), topic, &TIERED).expect("a topic");
+        let stored =
+            || produce(broker.address(), topic, (-1, 100_000), &batch((-1, -1), &[("k", "v")]));
+        eventually("it is stored", || stored().ok());
+    }
+    stop_when_uploaded(&mut broker);
+    assert_eq!(topics.map(|topic| bucket.objects(topic, ".part").len()), [1; 4]);
+}
+
+#[test]
 fn a_clean_stop_uploads_the_rest() {
     let bucket = Directory::new();
     let mut old = start(&bucket.settings(), &[]);
     create(old.address(), &[]);
     append(old.address(), 0..3);
     super::restore::commit(&old, "readers", TOPIC, 2);
-    // A slow host may need more than the time that one shutdown allows.
-    eventually("the bucket has all", || {
-        old.stop(Signal::Terminate);
-        if !old.log().lines().rev().take(5).any(|it| it.contains("stopping before the bucket")) {
-            return Some(());
-        }
-        old.restart();
-        None
-    });
+    stop_when_uploaded(&mut old);
     let new = start(&bucket.settings(), &[]);
     json(&restore(&bucket.settings(), &new.bootstrap(), &[]));
     assert_has(&new, 0..3);

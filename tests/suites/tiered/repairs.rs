@@ -26,7 +26,7 @@ fn an_older_manifest_stops_all_deletion_until_it_is_replaced_or_rebuilt() {
     let older = read();
     append(at, 5..17);
     wait_until_at_least(at, EARLIEST_LOCAL, 12);
-    broker.stop(Signal::Terminate);
+    stop_when_uploaded(&mut broker);
     let (latest, parts) = (read(), bucket.objects(TOPIC, ".part"));
     for (bytes, is_rebuilt) in [(&older, false), (&empty, true), (&older, true)] {
         fs::write(&manifest, bytes).expect("our own file");
@@ -49,6 +49,30 @@ fn an_older_manifest_stops_all_deletion_until_it_is_replaced_or_rebuilt() {
         broker.stop(Signal::Terminate);
     }
     assert!(rebuild(&bucket, &[]).contains("is up to date"));
+}
+
+#[test]
+fn the_tools_find_the_uploads_that_began_before_the_backup_counted_their_manifest() {
+    let bucket = Directory::new();
+    let (store, mut old) = (bucket.settings(), start(&bucket.settings(), &[]));
+    create(old.address(), &[]);
+    eventually("it has a manifest", || bucket.objects(TOPIC, "manifest").pop());
+    // The next backup follows a quarter of a second later.
+    let path = bucket.backup();
+    let early = fs::read(&path).expect("it is there");
+    append(old.address(), 0..13);
+    wait_until_at_least(old.address(), EARLIEST_LOCAL, 8);
+    wait_until_at_least(old.address(), LATEST_TIERED, 11);
+    old.kill();
+    fs::write(path, early).expect("our own file");
+    assert_eq!(json(&tier(&store, &["verify", "--json"]))["partitions"], 1);
+    assert!(rebuild(&bucket, &[]).contains("is up to date. Start: 0. End: 12."));
+    let drill = start(&store, &[("millrace.tier.read.only", "true")]);
+    json(&restore(&store, &drill.bootstrap(), &["--read-only"]));
+    assert_has(&drill, 0..12);
+    fs::remove_file(&bucket.objects(TOPIC, "manifest")[0]).expect("our own file");
+    assert!(complaint(&tier(&store, &["verify"])).contains("1 missing or corrupt"));
+    assert!(complaint(&tier(&store, &["restore", "--dry-run"])).contains("manifest is missing"));
 }
 
 #[test]

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use super::{Image, Topic};
 use crate::{
-    config::{NodeStates, Overrides, TIER_RESTORE, TierSettings, TopicConfig},
+    config::{NodeStates, Overrides, TIER_RESTORE, TierRequest, TierSettings, TopicConfig},
     meta::records::{
         backup::BackupRecords,
         levels::{TIER_LEVEL, TIER_PAGE_LEVEL},
         record::MetaRecord,
     },
     sorted::Sorted,
-    types::{Tier, TierId, TierState, TopicId, TopicPartition},
+    types::{LeaderEpoch, Tier, TierId, TierState, TopicId, TopicPartition},
 };
 
 #[derive(Clone, Default)]
@@ -62,6 +62,14 @@ impl Image {
     /// The generation of the metadata backup, which rises before each change of that backup.
     pub(crate) fn tier_generation(&self) -> u32 {
         self.root_tier().map_or(0, |root| root.ready)
+    }
+
+    /// Whether a read-only restore has filled this cluster. Any other restore writes a backup of
+    /// its own first, and a task that gives the cluster a new root writes one before it ends.
+    pub(crate) fn is_restore_drill(&self) -> bool {
+        let is_restored = || self.tiers().any(|tier| tier.first_epoch > LeaderEpoch(0));
+        let request = self.restore_request().and_then(TierRequest::parse);
+        self.tier_generation() == 0 && request.map_or_else(is_restored, |it| it.is_read_only)
     }
 
     /// All tiers, also those that wait for deletion.

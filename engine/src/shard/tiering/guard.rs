@@ -148,6 +148,12 @@ impl<'a, E: Env> Guard<'a, E> {
     async fn look(&mut self) -> Result<bool> {
         let (worker, node) = (self.worker, self.worker.image().node_id());
         let is_new = worker.image().tier_generation() == 0;
+        if !worker.is_read_only() && worker.image().is_restore_drill() {
+            let text = "this cluster was filled by a read-only restore; start it with \
+                        millrace.tier.read.only=true, or make it the bucket's owner with \
+                        `millrace tier take-back`";
+            return Err(Error::new(Kind::Fenced, text));
+        }
         let presence = match self.read_presence().await {
             outcome if worker.is_read_only() => return outcome.map(|_| true),
             // A directory that stands in for a bucket exists only after its first write.

@@ -134,40 +134,43 @@ impl<E: Env> Task<'_, E> {
         })
     }
 
-    /// The manifest that a partition starts from. The old cluster is then locked out of it.
+    /// The manifest that a partition starts from. The old cluster is then locked out of it. `None`
+    /// if there is none yet, and a read-only restore cannot create one.
     async fn manifest(
         &self,
         tier: &Tier,
         index: PartitionIndex,
         folder: &Folder,
-    ) -> Result<Manifest> {
+    ) -> Result<Option<Manifest>> {
         let TierRequest { is_read_only, falls_back, .. } = self.request;
         if is_read_only {
+            if !tier.is_ready(index) && folder.find_manifest().await?.is_none() {
+                return Ok(None);
+            }
             let found = folder.manifest().await?;
-            return match falls_back {
-                true => Ok(Box::pin(folder.inspect(found, tier.is_backup)).await?.usable),
-                false => Ok(found.0),
-            };
+            return Ok(Some(match falls_back {
+                true => Box::pin(folder.inspect(found, tier.is_backup)).await?.usable,
+                false => found.0,
+            }));
         }
         if let Some(taken) =
             Box::pin(folder.take_over(self.owner, tier.is_backup, falls_back)).await?
         {
-            return Ok(taken);
+            return Ok(Some(taken));
         }
         if !tier.is_ready(index) {
             folder.create(self.owner, self.worker.env().wall_ms()).await?;
         }
-        Ok(folder.manifest().await?.0)
+        Ok(Some(folder.manifest().await?.0))
     }
 
     /// Returns the topic with its new leader epoch and its ends.
     async fn take_over(&self, topic: &SavedTopic) -> Result<SavedTopic> {
         let mut manifests = Vec::new();
         if let Some(tier) = &topic.tier {
-            let mut folders = self.folders(tier, topic.partitions);
-            folders.retain(|(index, _)| tier.is_ready(*index) || !self.request.is_read_only);
             let take = async |(index, folder)| self.manifest(tier, index, &folder).await;
-            manifests = tier::for_each(folders, take).await?;
+            let taken = tier::for_each(self.folders(tier, topic.partitions), take).await?;
+            manifests = taken.into_iter().map_while(|manifest| manifest).collect();
         }
         let epochs = manifests.iter().map(|manifest| manifest.writer().leader_epoch);
         let highest = epochs.fold(topic.leader_epoch, Ord::max);
