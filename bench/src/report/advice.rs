@@ -45,13 +45,18 @@ pub fn question(advice: &Advice) -> String {
     format!("Which producer settings keep p{} under {limit}?", advice.question.percentile)
 }
 
+/// What the winner has, and the figure in which others can tie with it.
+fn goal(advice: &Advice) -> (&'static str, &'static str) {
+    match advice.question.prefer {
+        Preference::Cpu => ("the least CPU time per record", "CPU time"),
+        Preference::Latency => ("the lowest latency", "latency"),
+        Preference::Bytes => ("the fewest stored bytes", "stored bytes"),
+    }
+}
+
 /// How the winners were chosen.
 pub fn rule(advice: &Advice) -> String {
-    let goal = match advice.question.prefer {
-        Preference::Cpu => "the least CPU time per record",
-        Preference::Latency => "the lowest latency",
-        Preference::Bytes => "the fewest stored bytes",
-    };
+    let (goal, _) = goal(advice);
     format!(
         "Of the settings that left a fifth of the limit unused in every confirming run, the winner \
          has {goal}. Settings tie if their repetitions overlap or their medians are within 5 %, \
@@ -109,11 +114,14 @@ impl<'r> Winner<'_, 'r> {
             ],
             Fit::Misses => [
                 format!(
-                    "On {name} with acks={acks}, no settings kept the limit at this rate. The \
-                     closest are "
+                    "On {name} with acks={acks}, no settings kept the limit in every confirming \
+                     run. The closest are "
                 ),
                 self.choices(),
-                result + ".",
+                format!(
+                    "{result}, and {} in the worst run.",
+                    units::duration(latency_us(self.point).highest)
+                ),
             ],
         }
     }
@@ -159,7 +167,14 @@ impl<'r> Winner<'_, 'r> {
             self.advice.question.percentile
         );
         let is_single = self.point.topic.get("replication.factor").is_some_and(|it| it == "1");
-        let cause = if is_single { " With one replica, both wait for the same write." } else { "" };
+        let cause = match (is_single, is_tie(all, one)) {
+            (false, _) => "",
+            (true, true) => " With one replica, both wait for the same write.",
+            (true, false) => {
+                " With one replica, both wait for the same write, so the cause is idempotence or \
+                 a pause that hit only some runs."
+            }
+        };
         Some(match is_tie(all, one) {
             true => format!("A tie: {both}.{cause}"),
             false if all.median > one.median => format!("It adds {more}: {both}.{cause}"),
@@ -232,20 +247,17 @@ impl<'r> Winner<'_, 'r> {
             element("p").with("class", "aside").child(element("b").text(title)).text(text)
         };
         let own = self.settings();
+        let figure = if self.best.fit == Fit::Meets { goal(self.advice).1 } else { "latency" };
         let tie = |settings: &Vec<String>| {
             let differing: Settings =
                 sweep::parsed(settings).into_iter().filter(|it| !own.contains(it)).collect();
-            aside("Ties with: ", sweep::text(&differing))
+            aside(&format!("Ties in {figure} with: "), sweep::text(&differing))
         };
         let badge = element("span")
             .with("class", if self.best.fit == Fit::Meets { "fit" } else { "fit bad" });
         element("article")
             .with("class", format!("card winner {}", self.series.view.tint))
-            .child(
-                element("h3")
-                    .text(format!("acks={}", self.best.acks))
-                    .child(badge.text(self.fit())),
-            )
+            .child(element("h3").text(self.view().name).child(badge.text(self.fit())))
             .child(element("p").with("class", "large").text(self.latency()))
             .child(element("p").with("class", "soft lines").text(meaning))
             .child(element("pre").child(element("code").text(lines.join("\n"))))
@@ -275,10 +287,11 @@ pub fn answers(winners: &[Winner<'_, '_>]) -> Vec<Element> {
         };
         let base = sweep::text(&sweep::parsed(&safest.advice.base));
         let about = format!(
-            "{}; {}. CPU time is that of {seen}. Each finding below changes one setting of \
-             {base}.",
+            "{}; {}. Within the limit, the settings with {} win. CPU time is that of {seen}. Each \
+             finding below changes one setting of {base}.",
             view.product().unwrap_or(&view.name),
-            replication(safest.point)
+            replication(safest.point),
+            goal(safest.advice).0
         );
         element("div")
             .with("class", "answer")
@@ -308,21 +321,18 @@ fn replication(point: &TargetFigures) -> String {
 pub fn rows(winners: &[Winner<'_, '_>]) -> Vec<Vec<String>> {
     let row = |it: &Winner<'_, '_>| {
         let settings = it.settings();
-        let mut cells = vec![it.view().name];
+        let mut cells = vec![it.view().name, it.fit().to_owned()];
         cells.extend(
             [BATCH, LINGER, CODEC]
                 .map(|name| sweep::value(&settings, name).unwrap_or_default().to_owned()),
         );
         let latency = format!("{} {}", it.latency(), sweep::latency_name(it.point));
-        cells.extend([
-            latency,
-            units::duration(cpu_us(it.point).median),
-            it.maximum(),
-            it.fit().to_owned(),
-        ]);
+        cells.extend([latency, units::duration(cpu_us(it.point).median), it.maximum()]);
         cells
     };
+    let percentile = winners.first().map_or(99.0, |it| it.advice.question.percentile);
+    let latency = format!("p{percentile}");
     let titles =
-        ["For", BATCH, LINGER, CODEC, "Latency", "CPU per record", "Max. records/s", "Verdict"];
+        ["For", "Verdict", BATCH, LINGER, CODEC, &latency, "CPU per record", "Max. records/s"];
     std::iter::once(titles.map(str::to_owned).to_vec()).chain(winners.iter().map(row)).collect()
 }

@@ -78,6 +78,9 @@ fn blocks(run: &RunFigures) -> Vec<String> {
     run.cut_short.iter().for_each(|it| warn("Cut short", it));
     run.missed_limits().iter().for_each(|it| warn("Limit missed", it));
     run.notices.iter().for_each(|it| warn("Notice", it));
+    if let busy @ 1.. = run.loads_on_a_busy_disk() {
+        warn("Busy disk", &format!("The disk was not idle before {busy} of the loads."));
+    }
     blocks.extend(summary::knees(run).iter().map(|it| plain(it)));
     if let Some(found) = &run.advice {
         advised(&all, &mut blocks);

@@ -89,7 +89,10 @@ impl RunFigures {
         lines.extend(knees.map(|it| format!("{} kept the latency limit at no rate", it.name)));
         let safest = self.advice.iter().flat_map(Advice::safest).filter(|it| it.fit == Fit::Misses);
         lines.extend(safest.map(|it| {
-            format!("no settings with acks={} kept the latency limit on {}", it.acks, it.target)
+            format!(
+                "no settings with acks={} kept the latency limit in every run on {}",
+                it.acks, it.target
+            )
         }));
         lines
     }

@@ -18,7 +18,7 @@ const ALL_ACKS: &str = "all,1,0";
 pub enum Effort {
     /// About five minutes for each target.
     Full,
-    /// About a minute, with fewer values and repetitions, and no warm-up.
+    /// About two minutes, with fewer values and repetitions, and no warm-up.
     Quick,
 }
 

@@ -257,7 +257,8 @@ fn local_retention_frees_uploaded_segments_during_an_outage() {
 fn all_partitions_of_one_request_share_their_wait_for_the_bucket() {
     let store = Mock::start();
     let mut broker = start(&store.settings(), &[("num.partitions", "200"), AT_ONCE]);
-    create(broker.address(), &[]);
+    // The records have old timestamps.
+    create(broker.address(), &[("retention.ms", "-1")]);
     eventually("all have manifests", || {
         admin(broker.address())
             .list_offset(TOPIC, 0, OffsetSpec::Timestamp(EARLIEST_PENDING))

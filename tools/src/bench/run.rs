@@ -76,7 +76,7 @@ pub struct Limited {
 pub struct Tune {
     #[command(flatten)]
     question: Question,
-    /// Try fewer values with fewer repetitions, in about a minute
+    /// Try fewer values with fewer repetitions, in about two minutes
     #[arg(long)]
     quick: bool,
     #[command(flatten)]
@@ -350,7 +350,7 @@ impl Setup {
         if busy > 0 {
             notice!(
                 "millrace: the disk was not idle before {busy} of the loads, which may have raised \
-                 their latency; stop other programs that use it, and start Kafka with \
+                 their latency; stop other programs that use it, and start any Kafka with \
                  log.segment.delete.delay.ms=500 and log.initial.task.delay.ms=500"
             );
         }
