@@ -45,6 +45,7 @@ pub(crate) use self::{
     name::{Name, ObjectKind, RangeId},
     part::PartBuilder,
     presence::{Liveness, Presence, ask},
+    repair::Lineage,
     state::EndState,
 };
 pub use self::{

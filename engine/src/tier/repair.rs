@@ -9,7 +9,7 @@ use super::{
     folder::{Folder, Sizes, corrupt},
     inspect::{highest_term, if_intact},
     manifest::{Manifest, Range},
-    name::{MANIFEST, ObjectKind, RangeId},
+    name::{MANIFEST, Name, ObjectKind, RangeId},
 };
 use crate::{
     error::{Error, Kind, Result},
@@ -20,6 +20,25 @@ use crate::{
 
 /// How often a new owner tries to come between the writes of a running cluster.
 const ATTEMPTS: usize = 16;
+
+/// Tells a cluster's ranges of a partition from those of other clusters that have had its folder.
+#[derive(Clone, Copy)]
+pub(crate) struct Lineage<'a> {
+    pub(crate) tier: &'a Tier,
+    pub(crate) partition: PartitionIndex,
+    /// A recent leader epoch of the partition.
+    pub(crate) epoch: LeaderEpoch,
+}
+
+impl Lineage<'_> {
+    /// Whether a cluster that was restored from this one has uploaded `range`, or the cluster that
+    /// this one was restored from has uploaded it since.
+    fn is_foreign(&self, range: &Range) -> bool {
+        let foreign_from = LeaderEpoch(self.epoch.0.saturating_add(MIRROR_EPOCH_JUMP / 2));
+        range.first_epoch.max(range.last_epoch) >= foreign_from
+            || range.is_of_predecessor(self.tier, self.partition)
+    }
+}
 
 /// What [`rebuild`] has found for one partition.
 #[derive(Clone, Debug)]
@@ -60,8 +79,10 @@ pub async fn rebuild(
 ) -> Result<Option<Rebuilt>> {
     let has_partition = |count| usize::try_from(partition).is_ok_and(|index| index < count);
     let topic = backup.topics().find(|it| it.name == topic && has_partition(it.partitions));
-    let Some(tier) = topic.and_then(|it| it.tier.as_ref()) else { return Ok(None) };
-    let (folder, owner) = (Folder::new(bucket, tier, PartitionIndex(partition)), backup.root().id);
+    let tiered = topic.and_then(|it| Some((it.tier.as_ref()?, it.leader_epoch)));
+    let Some((tier, epoch)) = tiered else { return Ok(None) };
+    let (partition, owner) = (PartitionIndex(partition), backup.root().id);
+    let folder = Folder::new(bucket, tier, partition);
     let (found, condition) = folder.any_manifest().await?;
     let mut manifest = found.clone().unwrap_or_else(|| Manifest::empty(owner, options.now_ms));
     folder.check_writer(&manifest, owner, LeaderEpoch(i32::MAX))?;
@@ -77,7 +98,8 @@ pub async fn rebuild(
     let skip_to = options.skip_to.filter(|it| SEGMENT_BASES.contains(it)).map(Offset);
     let is_needed = !is_latest || skip_to.is_some_and(|to| to > manifest.end());
     if is_needed {
-        manifest = Box::pin(folder.rebuilt(&manifest, tier.is_backup, options.now_ms)).await?;
+        let lineage = Lineage { tier, partition, epoch: epoch.max(manifest.writer().leader_epoch) };
+        manifest = Box::pin(folder.rebuilt(&manifest, lineage, options.now_ms)).await?;
     }
     if let Some(to) = skip_to.filter(|to| *to > manifest.end()) {
         manifest.skip_lost(
@@ -99,31 +121,38 @@ impl Folder {
         Error::new(Kind::Retry, format!("a running broker has changed {}", self.key(MANIFEST)))
     }
 
-    /// `manifest` with the ranges that the objects have.
-    async fn rebuilt(&self, manifest: &Manifest, is_backup: bool, now_ms: i64) -> Result<Manifest> {
+    /// `manifest` with the ranges that the cluster's own objects have.
+    async fn rebuilt(
+        &self,
+        manifest: &Manifest,
+        lineage: Lineage<'_>,
+        now_ms: i64,
+    ) -> Result<Manifest> {
         let sizes = self.list_all(None).await?;
-        let ranges =
-            chain(self.whole_ranges(manifest, &sizes, is_backup, now_ms).await?, is_backup);
+        let own = self.own_ranges(manifest, (&sizes, &|_| true), lineage, now_ms).await?;
+        let ranges = chain(own, lineage.tier.is_backup);
         let state = ranges.last().map(Range::state_name).filter(|it| sizes.contains_key(it));
         let repaired = manifest.repaired(ranges, state, highest_term(&sizes));
         repaired.ok_or_else(|| corrupt(&self.key(MANIFEST)))
     }
 
-    /// Every revision of a range whose objects are all there, in the order of their names.
-    async fn whole_ranges(
+    /// Every wanted revision of the cluster's ranges whose objects are all there, in the order of
+    /// their names.
+    async fn own_ranges(
         &self,
         manifest: &Manifest,
-        sizes: &Sizes,
-        is_backup: bool,
+        (sizes, is_wanted): (&Sizes, &dyn Fn(Name) -> bool),
+        lineage: Lineage<'_>,
         now_ms: i64,
     ) -> Result<Vec<Range>> {
         let indexes = sizes.keys().copied().filter(|name| name.kind == ObjectKind::Index);
-        let read = async |name: super::Name| {
+        let read = async |name: Name| {
             let at = manifest.ranges().binary_search_by_key(&name.range, |range| range.id);
             let uploaded_ms = at.map_or(now_ms, |at| manifest.ranges()[at].uploaded_ms);
-            self.range_of(name, sizes, is_backup, uploaded_ms).await
+            self.range_of(name, sizes, lineage.tier.is_backup, uploaded_ms).await
         };
-        Ok(super::for_each(indexes, read).await?.into_iter().flatten().collect())
+        let found = super::for_each(indexes.filter(|name| is_wanted(*name)), read).await?;
+        Ok(found.into_iter().flatten().filter(|range| !lineage.is_foreign(range)).collect())
     }
 
     /// Takes the manifest over for a restored cluster, and mends it if it may `fall_back`. `None`
@@ -152,39 +181,24 @@ impl Folder {
         Err(self.contended())
     }
 
-    /// Gives the manifest back to the cluster that has the partition in `epoch`, without what
-    /// another cluster has added. Returns the previous owner.
+    /// Gives the manifest back to the cluster of `lineage`. Returns the previous owner.
     pub(crate) async fn take_back(
         &self,
         owner: TierId,
-        epoch: LeaderEpoch,
-        (tier, partition): (&Tier, PartitionIndex),
+        lineage: Lineage<'_>,
         now_ms: i64,
     ) -> Result<TierId> {
-        let is_backup = tier.is_backup;
-        let foreign_from = LeaderEpoch(epoch.0.saturating_add(MIRROR_EPOCH_JUMP / 2));
-        let is_foreign = |range: &Range| {
-            range.first_epoch.max(range.last_epoch) >= foreign_from
-                || range.is_of_predecessor(tier, partition)
-        };
         for _ in 0..ATTEMPTS {
             let (found, condition) = self.any_manifest().await?;
             let mut manifest = match found {
                 Some(found) if found.writer().owner == owner => return Ok(owner),
                 Some(found) => found,
                 None => {
-                    Box::pin(self.rebuilt(&Manifest::empty(owner, now_ms), is_backup, now_ms))
-                        .await?
+                    Box::pin(self.rebuilt(&Manifest::empty(owner, now_ms), lineage, now_ms)).await?
                 }
             };
             let previous = manifest.writer().owner;
-            let (mut ranges, mut state) = (manifest.ranges().to_vec(), manifest.state());
-            if ranges.iter().any(is_foreign) {
-                let (whole, _) = self.unfold(&manifest).await?;
-                // The other cluster's compaction may have removed keys from the earlier ranges.
-                let own = whole.ranges().iter().take_while(|it| !is_backup && !is_foreign(it));
-                (ranges, state) = (own.copied().collect(), None);
-            }
+            let (ranges, state) = Box::pin(self.taken_back(&manifest, lineage, now_ms)).await?;
             // The other cluster may have moved the start, so the leader must see this as a repair.
             manifest.begin_term(owner, LeaderEpoch(0));
             let repaired = manifest.repaired(ranges, state, 0);
@@ -194,6 +208,38 @@ impl Folder {
             }
         }
         Err(self.contended())
+    }
+
+    /// The ranges and the state of `manifest` without what another cluster has added, and with the
+    /// cluster's own uploads that the other one's take-back has left out.
+    async fn taken_back(
+        &self,
+        manifest: &Manifest,
+        lineage: Lineage<'_>,
+        now_ms: i64,
+    ) -> Result<(Vec<Range>, Option<Name>)> {
+        let has_foreign = manifest.ranges().iter().any(|range| lineage.is_foreign(range));
+        let unchanged = (manifest.ranges().to_vec(), manifest.state());
+        if lineage.tier.is_backup {
+            // The other cluster's compaction may have removed keys from the earlier ranges.
+            return Ok(if has_foreign { (Vec::new(), None) } else { unchanged });
+        }
+        let (sizes, (whole, _)) = (self.list_all(None).await?, self.unfold(manifest).await?);
+        let listed = whole.ranges().iter().copied().take_while(|it| !lineage.is_foreign(it));
+        let listed: Vec<_> = listed.collect();
+        let end = listed.last().map_or(whole.start(), |last| last.end);
+        let is_kept = |name| !whole.is_of_era(name) && !whole.lists(name);
+        let mut own = self.own_ranges(&whole, (&sizes, &is_kept), lineage, now_ms).await?;
+        if own.iter().all(|range| range.end <= end) {
+            return Ok(if has_foreign { (listed, None) } else { unchanged });
+        }
+        own.extend(listed);
+        own.sort_by_key(|range| range.id);
+        let furthest = (0..own.len()).max_by_key(|at| own[*at].end).expect("one goes beyond");
+        own.truncate(furthest + 1);
+        let ranges = chain(own, false);
+        let state = ranges.last().map(Range::state_name).filter(|it| sizes.contains_key(it));
+        Ok((ranges, state))
     }
 }
 

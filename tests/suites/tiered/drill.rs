@@ -71,7 +71,7 @@ fn a_drill_reads_a_live_bucket_and_sends_no_write() {
 }
 
 #[test]
-fn a_drill_that_is_started_without_its_setting_sends_no_write_until_it_takes_the_bucket() {
+fn a_drill_that_is_started_without_its_setting_sends_no_write_and_cannot_take_the_bucket() {
     let store = Mock::start();
     let mut old = start(&store.settings(), &[AT_ONCE]);
     fill(&old);
@@ -84,13 +84,8 @@ fn a_drill_that_is_started_without_its_setting_sends_no_write_until_it_takes_the
     append(drill.address(), 13..17);
     wait_for_problem(&drill.bootstrap(), "filled by a read-only restore");
     assert_has(&drill, 0..17);
+    let refusal = complaint(&against(&drill.bootstrap(), &["tier", "take-back", "--yes"]));
+    assert!(refusal.contains("cannot own that bucket"), "{refusal}");
     drill.stop(Signal::Terminate);
     assert_eq!(proxy.writes(), [""; 0]);
-
-    drill.restart_with(&pairs(&store.settings(), &[("millrace.tier.read.only", "false")]));
-    let output = against(&drill.bootstrap(), &["tier", "take-back", "--yes"]);
-    assert!(output.status.success(), "{output:?}");
-    wait_until_at_least(drill.address(), LATEST_TIERED, 16);
-    wait_for_health(&drill.bootstrap());
-    assert_has(&drill, 0..17);
 }

@@ -91,10 +91,10 @@ impl Directory {
         copy
     }
 
-    /// The metadata backup of its only cluster.
-    fn backup(&self) -> PathBuf {
+    /// The metadata backups of all its clusters.
+    fn backups(&self) -> Vec<PathBuf> {
         let folders = fs::read_dir(self.path()).expect("our own folder").flatten();
-        folders.map(|it| it.path().join("metadata")).find(|it| it.is_file()).expect("a backup")
+        folders.map(|it| it.path().join("metadata")).filter(|it| it.is_file()).collect()
     }
 
     /// The objects of all topics with this name that end in `suffix`, in the order of their keys.

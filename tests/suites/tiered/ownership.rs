@@ -74,9 +74,9 @@ fn a_take_back_keeps_the_local_records_that_the_other_cluster_has_deleted_from_t
 }
 
 #[test]
-fn a_cluster_that_has_lost_the_bucket_to_a_take_back_serves_no_foreign_record() {
+fn two_clusters_that_take_the_bucket_in_turn_each_read_only_their_own_records() {
     let bucket = Directory::new();
-    let (old, mut new) = taken_over(&bucket);
+    let (mut old, mut new) = taken_over(&bucket);
     alter(new.address(), &[TIERED[2]]).expect("it is valid");
     append_foreign(&new, 4..17);
     wait_until_at_least(new.address(), EARLIEST_LOCAL, 12);
@@ -88,6 +88,25 @@ fn a_cluster_that_has_lost_the_bucket_to_a_take_back_serves_no_foreign_record() 
     wait_for_problem(&new.bootstrap(), "has other records at its offsets");
     assert_eq!(super::faults::fetch(new.address(), 6, 200), (ErrorCode::None, 0));
     assert_has(&old, 0..21);
+
+    // Only objects that the first take-back has left out have the offsets 4 to 11.
+    old.kill();
+    succeeds(&new.bootstrap(), &["tier", "take-back", "--yes"]);
+    append_foreign(&new, 17..18);
+    let foreign = (4..18).map(|offset| (offset, "foreign".to_owned(), value(offset)));
+    let expected = [records(0..4), foreign.collect()].concat();
+    assert_reads(&new.bootstrap(), Isolation::Committed, &expected);
+
+    // A rebuild does not adopt the newer objects of the other cluster.
+    new.kill();
+    bucket.backups().iter().for_each(|it| fs::remove_file(it).expect("our own file"));
+    old.restart();
+    wait_for_problem(&old.bootstrap(), "metadata is missing");
+    succeeds(&old.bootstrap(), &["tier", "take-back", "--yes"]);
+    wait_until_at_least(old.address(), LATEST_TIERED, 20);
+    old.kill();
+    fs::remove_file(&bucket.objects(TOPIC, "manifest")[0]).expect("our own file");
+    assert!(super::repairs::rebuild(&bucket, &[]).contains("Start: 0. End: 21. Lost offsets: 0."));
 }
 
 #[test]

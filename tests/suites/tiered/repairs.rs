@@ -6,7 +6,7 @@ use super::{
     *,
 };
 
-fn rebuild(bucket: &Directory, more: &[&str]) -> String {
+pub(super) fn rebuild(bucket: &Directory, more: &[&str]) -> String {
     let output = tier(&bucket.settings(), &[&["rebuild", "--topic", TOPIC], more].concat());
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).expect("text")
@@ -58,7 +58,7 @@ fn the_tools_find_the_uploads_that_began_before_the_backup_counted_their_manifes
     create(old.address(), &[]);
     eventually("it has a manifest", || bucket.objects(TOPIC, "manifest").pop());
     // The next backup follows a quarter of a second later.
-    let path = bucket.backup();
+    let path = bucket.backups().remove(0);
     let early = fs::read(&path).expect("it is there");
     append(old.address(), 0..13);
     wait_until_at_least(old.address(), EARLIEST_LOCAL, 8);

@@ -73,7 +73,10 @@ impl Ownership {
         request.action = action;
         if !self.yes {
             confirm(match action {
-                TierAction::TakeBack => "Lock every other cluster out of this cluster's topics?",
+                TierAction::TakeBack => {
+                    "Lock every other cluster out of this cluster's topics, and leave out the \
+                     records that it has added?"
+                }
                 _ => "Give up all records that are only in the old bucket?",
             })?;
         }

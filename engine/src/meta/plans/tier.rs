@@ -127,7 +127,15 @@ impl State {
         let value = after.restore_request().filter(|_| before.restore_request().is_none());
         let Some(value) = value else { return Ok(()) };
         check_level(before)?;
-        if TierRequest::parse(value).is_some_and(|it| it.action != TierAction::Restore) {
+        let request = TierRequest::parse(value);
+        let takes_folders =
+            |it: &TierRequest| !it.is_read_only && it.action != TierAction::StartOver;
+        if before.is_restore_drill() && request.as_ref().is_some_and(takes_folders) {
+            let message = "This cluster was filled by a read-only restore, and cannot own that \
+                           bucket. Restore into an empty cluster instead.";
+            return Err(Refusal::InvalidRequest(message.to_owned()));
+        }
+        if request.is_some_and(|it| it.action != TierAction::Restore) {
             return Ok(());
         }
         before.topics().find(|topic| !topic.is_coordinators()).map_or(Ok(()), |topic| {

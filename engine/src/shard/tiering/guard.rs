@@ -150,8 +150,7 @@ impl<'a, E: Env> Guard<'a, E> {
         let is_new = worker.image().tier_generation() == 0;
         if !worker.is_read_only() && worker.image().is_restore_drill() {
             let text = "this cluster was filled by a read-only restore; start it with \
-                        millrace.tier.read.only=true, or make it the bucket's owner with \
-                        `millrace tier take-back`";
+                        millrace.tier.read.only=true, or delete its log directories";
             return Err(Error::new(Kind::Fenced, text));
         }
         let presence = match self.read_presence().await {

@@ -16,7 +16,7 @@ use crate::{
         MIRROR_EPOCH_JUMP, MIRROR_FIRST_EPOCH_MAX, TIER_CHECK_INTERVAL, TOPIC_PARTITIONS_MAX,
     },
     meta::{Image, RestoreStep, SavedTopic, TierChange},
-    tier::{self, Backup, Folder, Manifest, Root},
+    tier::{self, Backup, Folder, Lineage, Manifest, Root},
     types::{LeaderEpoch, Offset, PartitionIndex, Tier, TierId, TierState},
 };
 
@@ -224,9 +224,11 @@ impl<E: Env> Task<'_, E> {
         let (mut owners, now_ms) = (vec![self.named], self.worker.env().wall_ms());
         for tier in self.live_tiers() {
             let topic = self.image.topic_by_id(tier.topic_id).expect("a live tier has a topic");
-            let take = async |(index, folder): (_, Folder)| {
-                let epoch = topic.partition(index).map(|it| it.leader_epoch).unwrap_or_default();
-                Box::pin(folder.take_back(self.owner, epoch, (tier, index), now_ms)).await
+            let take = async |(partition, folder): (_, Folder)| {
+                let epoch =
+                    topic.partition(partition).map(|it| it.leader_epoch).unwrap_or_default();
+                let lineage = Lineage { tier, partition, epoch };
+                Box::pin(folder.take_back(self.owner, lineage, now_ms)).await
             };
             owners.extend(tier::for_each(self.folders(tier, tier.ready as usize), take).await?);
         }
