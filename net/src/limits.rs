@@ -516,6 +516,9 @@ pub(crate) const BUCKET_KEYS_RELOAD: Duration = Duration::from_secs(1);
 /// How long one ListOffsets request waits for the bucket, for all its partitions together.
 pub(crate) const BUCKET_LIST_OFFSETS_WAIT: Duration = Duration::from_secs(10);
 
+/// The partitions for which one connection remembers that a batch is to be retried.
+pub(crate) const RETRIED_PARTITIONS_MAX: usize = 1024;
+
 /// How often a member's shards look whether they are to upload the rest before a shutdown.
 pub(crate) const BUCKET_STOP_POLL: Duration = Duration::from_millis(100);
 

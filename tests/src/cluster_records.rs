@@ -70,14 +70,24 @@ pub fn batch((producer, sequence): (i64, i32), records: &[(&str, &str)]) -> Vec<
 pub fn produce(
     broker: SocketAddr,
     topic: &str,
+    waiting: (i16, i32),
+    batch: &[u8],
+) -> Result<i64, ErrorCode> {
+    produce_on(&mut Connection::open(broker).expect("the broker listens"), topic, waiting, batch)
+}
+
+/// The same on a connection that is open.
+pub fn produce_on(
+    link: &mut Connection,
+    topic: &str,
     (acks, timeout_ms): (i16, i32),
     batch: &[u8],
 ) -> Result<i64, ErrorCode> {
     let mut body = Writer::default();
     body.i16(-1).i16(acks).i32(timeout_ms).i32(1).string(topic).i32(1).i32(0);
     body.i32(i32::try_from(batch.len()).expect("a small batch")).bytes.extend(batch);
-    let call = || {
-        let response = Connection::open(broker)?.call(ApiKey::Produce, 7, &body.bytes)?;
+    let mut call = || {
+        let response = link.call(ApiKey::Produce, 7, &body.bytes)?;
         let mut fields = Reader::new(&response);
         let _ = (fields.i32()?, fields.string()?, fields.i32()?, fields.i32()?);
         std::io::Result::Ok((ErrorCode::from_i16(fields.i16()?), fields.i64()?))

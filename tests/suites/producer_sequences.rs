@@ -3,12 +3,12 @@
 use std::{fs, net::SocketAddr, thread, time::Duration};
 
 use millrace_net::wire::ErrorCode::{
-    self, DuplicateSequenceNumber, OutOfOrderSequenceNumber, RequestTimedOut,
+    self, DuplicateSequenceNumber, NotEnoughReplicas, OutOfOrderSequenceNumber, RequestTimedOut,
 };
 use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
     cluster::{Cluster, eventually},
-    cluster_records::{batch, librdkafka, produce, read_partition},
+    cluster_records::{batch, librdkafka, produce, produce_on, read_partition},
     kafka::Installation,
     kernel::Signal,
     speed::TIMEOUT,
@@ -157,4 +157,26 @@ fn a_java_producer_reports_no_failure_when_its_leader_goes_silent() {
     assert!(count("\"offset\":-1") > 0, "no retry was older than five batches");
     let expected: Vec<_> = (0..RECORDS).map(|number| number.to_string()).collect();
     assert_eq!(cluster.values(TOPIC), expected);
+}
+
+#[test]
+fn the_batches_behind_a_refused_one_get_its_error_and_a_real_gap_is_still_reported() {
+    let mut cluster = Cluster::start_steady(&[]);
+    cluster.create_topic(TOPIC, &[&[1, 2]], &[("min.insync.replicas", "2")]);
+    let (producer, leader) = (cluster.producer_id(), cluster.node(1).address());
+    let numbered = |sequence| batch((producer, sequence), &[("k", "v")]);
+    assert_eq!(cluster.send(TOPIC, &numbered(0)), 0);
+    cluster.node(2).kill();
+    cluster.wait_for_isr(TOPIC, &[1]);
+    let mut link = Connection::open(leader).expect("a connection");
+    let mut send = |sequence| produce_on(&mut link, TOPIC, ACKS_ALL, &numbered(sequence));
+    eventually("the leader refuses", || (send(0) == Err(NotEnoughReplicas)).then_some(()));
+    assert_eq!(send(1), Err(NotEnoughReplicas));
+    cluster.node(2).start();
+    eventually("the leader takes records again", || {
+        produce(leader, TOPIC, ACKS_ALL, &numbered(0)).ok()
+    });
+    assert_eq!([2, 3, 4, 5].map(&mut send), [Err(NotEnoughReplicas); 4]);
+    assert_eq!(send(6), Err(OutOfOrderSequenceNumber));
+    assert_eq!([1, 2, 4].map(send), [Ok(1), Ok(2), Err(OutOfOrderSequenceNumber)]);
 }

@@ -19,8 +19,8 @@ use millrace_engine::{
 
 use super::{
     decode_budget::DecodedRequests, login_turns::LoginTurns, nodes::Nodes,
-    producer_ids::ProducerIds, quota_charge::Throttle, semaphore::Semaphore,
-    telemetry::ConnectionTelemetry,
+    producer_ids::ProducerIds, quota_charge::Throttle, retried_batches::RetriedBatches,
+    semaphore::Semaphore, telemetry::ConnectionTelemetry,
 };
 use crate::{
     recorder::{Recorder, Refusal},
@@ -104,6 +104,8 @@ pub struct Peer {
     pub throttle: Throttle,
     /// Whether it has asked for topics to be deleted; clones share it.
     pub(in crate::handler) has_deleted_topics: Rc<Cell<bool>>,
+    /// The partitions whose last batch it has to retry; clones share them.
+    pub(in crate::handler) retried_batches: Rc<RetriedBatches>,
     /// Its share sessions, which end with the last clone.
     pub(in crate::handler) share_sessions: Rc<ShareSessions>,
 }
@@ -120,6 +122,7 @@ impl Peer {
             address,
             throttle: Throttle::default(),
             has_deleted_topics: Rc::default(),
+            retried_batches: Rc::default(),
             share_sessions: Rc::default(),
         }
     }

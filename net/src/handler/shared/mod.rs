@@ -19,6 +19,7 @@ pub(super) mod permission;
 pub(super) mod produce_timeout;
 pub(super) mod producer_ids;
 pub(super) mod quota_charge;
+mod retried_batches;
 pub(super) mod semaphore;
 pub(super) mod telemetry;
 

@@ -33,7 +33,7 @@ use smallvec::SmallVec;
 use self::{
     refused::{Named, Refused},
     time_slice::TimeSlice,
-    topic::{StartedName, StartedTopic, explain_mirrors, find_topic},
+    topic::{StartedName, StartedTopic, explain_mirrors, find_topic, hide_gaps},
 };
 use crate::{
     handler::shared::{
@@ -481,6 +481,7 @@ impl Started {
                 answer(partition, produced.as_ref(), errors, missing, version)
             })
             .collect();
+        hide_gaps(peer, &topics, &mut answers);
         explain_mirrors(broker, &topics, &mut answers);
         if version >= LEADER_HINTS_SINCE {
             tell_leaders(broker, peer, &topics, &mut answers);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use millrace_engine::{
     meta::Topic,
-    types::{MirrorState, TopicId},
+    types::{MirrorState, PartitionIndex, TopicId, TopicPartition},
 };
 
 use crate::{
@@ -82,5 +82,19 @@ pub(super) fn explain_mirrors(
             _ => "The topic is a mirror, and is read-only until `millrace mirror cut-over`.",
         };
         answer.error_message = Some(message.into());
+    }
+}
+
+/// Gives a batch that is out of order behind a refused one the error of that one.
+pub(super) fn hide_gaps(
+    peer: &Peer,
+    topics: &[StartedTopic],
+    answers: &mut [PartitionProduceResponse<'_>],
+) {
+    let names = topics.iter().flat_map(|it| std::iter::repeat_n(&it.name, it.partitions));
+    for (name, answer) in names.zip(answers) {
+        let StartedName::Known(topic) = name else { continue };
+        let id = TopicPartition { topic: topic.id, partition: PartitionIndex(answer.index) };
+        answer.error_code = peer.retried_batches.error_for(id, answer.error_code);
     }
 }
