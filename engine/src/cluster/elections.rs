@@ -29,19 +29,23 @@ struct Report {
 pub(super) struct Reporter {
     node: NodeId,
     is_sick: bool,
+    /// When the controller first saw this incarnation.
+    since: Duration,
 }
 
 pub(super) struct Elections {
     node: Rc<Shared>,
     /// Each replica's report, and when it first arrived.
     reports: BTreeMap<(TopicPartition, NodeId), (Report, Duration)>,
+    /// The incarnation of each broker that has responded, and when it was first seen.
+    seen: BTreeMap<NodeId, (u64, Duration)>,
     /// When the last wait for further reports ends.
     waits_until: Option<Duration>,
 }
 
 impl Elections {
     pub(super) fn new(node: Rc<Shared>) -> Self {
-        Self { node, reports: BTreeMap::new(), waits_until: None }
+        Self { node, reports: BTreeMap::new(), seen: BTreeMap::new(), waits_until: None }
     }
 
     /// Keeps the reports of one broker about its own replicas.
@@ -68,6 +72,7 @@ impl Elections {
     /// Forgets the reports of past leader epochs and incarnations.
     pub(super) fn expire(&mut self, image: &Image) {
         self.reports.retain(|(id, node), (report, _)| is_current(image, *id, *node, report));
+        self.seen.retain(|node, _| image.has_broker(*node));
     }
 
     /// Whether new reports, or the end of a wait for them, may decide an election.
@@ -77,13 +82,19 @@ impl Elections {
         is_due
     }
 
-    pub(super) fn reporters(&self, image: &Image) -> Vec<Reporter> {
-        let peers = self.node.peers();
+    pub(super) fn reporters(&mut self, image: &Image) -> Vec<Reporter> {
+        let (peers, now) = (self.node.peers(), self.node.runtime().now());
         let reporter = |broker: &Registration| {
             let heartbeat = peers.contact(&broker.peer_address)?.heartbeat?;
             let is_sick = peers.report(&broker.peer_address)?.is_sick;
-            (heartbeat.node == broker.node.0 && heartbeat.max_level >= LOG_REPORT_LEVEL)
-                .then_some(Reporter { node: broker.node, is_sick })
+            if heartbeat.node != broker.node.0 || heartbeat.max_level < LOG_REPORT_LEVEL {
+                return None;
+            }
+            if self.seen.get(&broker.node).is_none_or(|it| it.0 != heartbeat.incarnation) {
+                self.seen.insert(broker.node, (heartbeat.incarnation, now));
+                self.waits_until = Some(now + UNCLEAN_LOG_REPORT_WAIT);
+            }
+            Some(Reporter { node: broker.node, is_sick, since: self.seen[&broker.node].1 })
         };
         image.brokers().filter_map(reporter).collect()
     }
@@ -103,12 +114,13 @@ impl Elections {
                 newest = newest.max(Some(*at));
             }
         }
-        let is_within = |wait| newest.is_none_or(|at| self.node.runtime().now() < at + wait);
+        let now = self.node.runtime().now();
         for reporter in reporters.iter().filter(|it| state.replicas.contains(&it.node)) {
-            if !reporter.is_sick && is_within(LOG_REPORT_WAIT) {
+            if !reporter.is_sick && newest.is_none_or(|at| now < at + LOG_REPORT_WAIT) {
                 known.awaited.push(reporter.node);
             }
-            if is_within(UNCLEAN_LOG_REPORT_WAIT) {
+            // A broker that starts long after the others' reports gets the whole wait too.
+            if newest.is_none_or(|at| now < at.max(reporter.since) + UNCLEAN_LOG_REPORT_WAIT) {
                 known.responding.push(reporter.node);
             }
         }

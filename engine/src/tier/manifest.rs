@@ -312,9 +312,14 @@ impl Manifest {
         }
     }
 
+    /// The number of its repairs.
+    pub(crate) fn era(&self) -> u32 {
+        self.writer.term / ERA_TERMS
+    }
+
     /// Whether an object was written since the last repair.
     pub(super) fn is_of_era(&self, name: Name) -> bool {
-        name.term() >= self.writer.term / ERA_TERMS * ERA_TERMS || self.writer.term == u32::MAX
+        name.term() >= self.era() * ERA_TERMS || self.writer.term == u32::MAX
     }
 
     /// Whether no later manifest can refer to this object (rule 4).

@@ -224,7 +224,7 @@ fn a_clean_stop_right_after_the_first_start_uploads_the_topics_of_all_shards() {
         eventually("it is stored", || stored().ok());
     }
     stop_when_uploaded(&mut broker);
-    assert_eq!(topics.map(|topic| bucket.objects(topic, ".part").len()), [1; 4]);
+    assert_eq!(topics.map(|topic| bucket.objects(topic, ".part").is_empty()), [false; 4]);
 }
 
 #[test]

@@ -23,6 +23,9 @@ use crate::{
 /// The steps that go into one change of the metadata.
 const STEPS_PER_CHANGE: usize = 64;
 
+/// The repairs of a manifest that raise the leader epochs of its restore, which are limited.
+const REPAIRS_MAX: u32 = 16;
+
 fn invalid(text: impl Into<String>) -> Error {
     Error::new(Kind::Invalid, text)
 }
@@ -174,7 +177,10 @@ impl<E: Env> Task<'_, E> {
         }
         let epochs = manifests.iter().map(|manifest| manifest.writer().leader_epoch);
         let highest = epochs.fold(topic.leader_epoch, Ord::max);
-        let leader_epoch = LeaderEpoch(highest.0.max(0).saturating_add(MIRROR_EPOCH_JUMP));
+        // Each take-back may have left the objects of an earlier restore, with that one's epochs.
+        let repairs = manifests.iter().map(Manifest::era).max().unwrap_or(0).min(REPAIRS_MAX);
+        let jump = MIRROR_EPOCH_JUMP * (1 + repairs.cast_signed());
+        let leader_epoch = LeaderEpoch(highest.0.max(0).saturating_add(jump));
         if leader_epoch.0 > MIRROR_FIRST_EPOCH_MAX {
             return Err(invalid(format!(
                 "the leader epoch of {} is too high; exclude the topic",
