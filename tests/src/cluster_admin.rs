@@ -84,13 +84,16 @@ pub struct Partition {
     pub isr: Vec<i32>,
 }
 
+/// The highest version of Kafka 2.5, the oldest release that tests start.
+const METADATA_VERSION: i16 = 9;
+
 /// The partitions of a topic as this broker describes them. An unknown topic has none.
 #[must_use]
 pub fn partitions_at(broker: SocketAddr, topic: &str) -> Vec<Partition> {
     let topics = Some(vec![filled!(MetadataRequestTopic { name: Some(topic.into()) })]);
     let request = filled!(MetadataRequest { topics: topics, allow_auto_topic_creation: false });
     let nodes = |ids: &[i32]| ids.iter().map(|id| id % CORE_ID_STEP).collect::<Vec<_>>();
-    query(broker, 12, &request, |response| {
+    query(broker, METADATA_VERSION, &request, |response| {
         let partitions = response.topics[0].partitions.iter().map(|it| {
             let (replicas, mut isr) = (nodes(&it.replica_nodes), nodes(&it.isr_nodes));
             isr.sort_unstable();
@@ -175,7 +178,7 @@ impl Cluster {
         let request = filled!(MetadataRequest { topics: Some(Vec::new()) });
         let listed = |broker| {
             let is_node = |id: &i32| *id < CORE_ID_STEP;
-            query(broker, 12, &request, |it| {
+            query(broker, METADATA_VERSION, &request, |it| {
                 it.brokers.iter().map(|it| it.node_id).filter(is_node).count()
             })
         };

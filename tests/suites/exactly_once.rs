@@ -395,7 +395,7 @@ fn check(
 }
 
 /// Installs a Java worker of `tests/ecosystem`, and returns what makes its command.
-fn java_worker(name: &str, program: Java) -> impl Fn(&str, &Path) -> Command {
+pub fn java_worker(name: &str, program: Java) -> impl Fn(&str, &Path) -> Command {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("ecosystem").join(name);
     let home = install::cache("ecosystem").expect("a cache folder").join(name);
     Java::install(name, &sources, &home).expect("the worker is installed");

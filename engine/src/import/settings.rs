@@ -33,12 +33,25 @@ pub const PORTABLE_SETTINGS: &[&str] = &[
 pub(super) const KEEP_ALL: [(&str, &str); 3] =
     [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
 
+/// Redpanda turns these limits off with -1.
+const UNLIMITED_IF_NEGATIVE: [&str; 6] = [
+    "delete.retention.ms",
+    "max.compaction.lag.ms",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "segment.bytes",
+    "segment.ms",
+];
+
 /// The nearest value of a portable setting that Millrace accepts. Older brokers allow smaller
 /// segments, for example. `None` if the setting is not portable or has no such value.
 #[must_use]
 pub fn portable_value(name: &str, value: &str) -> Option<String> {
     let definition = topic_definition(name).ok().filter(|_| PORTABLE_SETTINGS.contains(&name))?;
     match (definition.rule, value.parse::<i64>()) {
+        (Rule::Integer(_, _, max), Ok(..0)) if UNLIMITED_IF_NEGATIVE.contains(&name) => {
+            Some(max.to_string())
+        }
         (Rule::Integer(_, min, max), Ok(number)) => Some(number.clamp(min, max).to_string()),
         (rule, _) => rule.check(value).is_ok().then(|| value.to_owned()),
     }

@@ -23,29 +23,35 @@ fn kafka_is_fenced_restored_and_returned_to() {
     sides.old.create("large", 2, &[(LIMIT, "3000000")]);
     sides.done("check");
     sides.done("cut-over --yes --topic first");
-    assert_eq!(sides.old.setting("first", LIMIT).0, "0", "there are no transactional IDs");
+    assert_eq!(sides.old.setting("first", LIMIT).0, "1", "there are no transactional IDs");
 
     let limits = || [TOPIC, "large"].map(|it| sides.old.setting(it, LIMIT));
-    let (own, mut open) = (limits(), sides.old.begin("shop", "d"));
-    for _ in 0..2 {
-        sides.spawn("cut-over --yes").wait_for("open transaction");
-        assert_eq!(limits().map(|it| it.0), ["78", "78"]);
+    let (own, (_, mut open)) = (limits(), sides.hold_cut_over("x"));
+    sides.spawn("cut-over --yes").wait_for("waiting for open transactions");
+    assert_eq!(limits().map(|it| it.0), ["78", "78"]);
+    for line in ["more than ten bytes\n", "t\n"] {
+        let refused = run(&["produce", "--topic", TOPIC, "-b", &sides.old.0], line);
+        assert!(!refused.status.success(), "{refused:?}");
     }
-    let refused = run(&["produce", "--topic", TOPIC, "-b", &sides.old.0], "more than ten bytes\n");
-    assert!(!refused.status.success(), "{refused:?}");
     sides.done("cut-over --cancel");
     assert_eq!(limits(), own);
-    assert_eq!(sides.old.setting("first", LIMIT).0, "0", "it has moved");
+    assert_eq!(sides.old.setting("first", LIMIT).0, "1", "it has moved");
 
     sides.old.commit("behind", 1);
-    let mut cut_over = sides.spawn("cut-over --yes");
-    cut_over.wait_for("open transaction");
+    open.abort().expect("aborted");
+    let (mut cut_over, mut open) = sides.hold_cut_over("d");
     open.commit().expect("a marker passes the fence");
     assert!(cut_over.wait().success());
     assert_eq!(sides.new.values(), "a b c d");
     assert_eq!(sides.new.setting("large", LIMIT).0, "3000000");
-    sides.old.produce("tiny");
-    assert_has(&sides.exits(1, "cut-over --yes"), &["orders-0", "offsets 5 to 5"]);
+    sides.old.tool("configs alter --topic orders --delete-config compression.type", "");
+    eventually("the fence admits a tiny record", || {
+        run(&["produce", "--topic", TOPIC, "-b", &sides.old.0], "tiny\n")
+            .status
+            .success()
+            .then_some(())
+    });
+    assert_has(&sides.exits(1, "cut-over --yes"), &["orders-0", "offsets 11 to 11"]);
     returns_despite_kills(&sides);
     assert_eq!(limits(), own);
 }
@@ -59,8 +65,7 @@ fn returns_despite_kills(sides: &Sides) {
     let ours = sides.new.records();
     sides.new.commit("middle", ours[20_000].0);
     sides.new.commit("done", sides.new.end(End::HighWatermark));
-    let mut open = sides.new.begin("shop", "z");
-    sides.spawn("back --yes").wait_for("open transaction");
+    let (_, mut open) = sides.hold("back --yes", &sides.new, "z");
     sides.done("back --cancel");
     assert_eq!(sides.new.state(), Some(MirrorState::Open));
     open.abort().expect("aborted");

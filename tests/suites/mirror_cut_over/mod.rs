@@ -1,7 +1,11 @@
 //! `mirror check`, `mirror cut-over` and `mirror back`, and what is copied beside the records.
 
+mod changes;
 mod forced;
+pub mod groups;
 mod kafka;
 mod planned;
+mod products;
 mod secured;
-mod sides;
+pub mod sides;
+mod vendor;

@@ -12,9 +12,7 @@ use millrace_net::client::{
 use millrace_tests::{
     broker::{Broker, Options},
     cluster::{Cluster, eventually},
-    cluster_admin::ask,
     mount::{self, Mount},
-    share_groups::resetting,
     suspend::Suspended,
 };
 
@@ -100,26 +98,23 @@ fn nothing_is_fenced_without_consent_or_while_a_group_reads() {
 #[test]
 fn an_open_transaction_holds_up_the_cut_over_which_can_be_cancelled() {
     let (sides, _brokers) = Sides::start();
-    let mut open = sides.old.begin("shop", "d");
-    sides.spawn("cut-over --yes").wait_for("open transaction");
+    let (_, mut open) = sides.hold_cut_over("d");
     assert_eq!((sides.old.state(), sides.new.state()), (Some(Fenced), Some(Copying)));
     assert_has(&sides.exits(1, "status"), &["fenced the source", "--cancel"]);
     sides.done("cut-over --cancel");
     assert_eq!((sides.old.state(), sides.new.state()), (None, Some(Copying)));
     sides.old.produce("e");
-    let mut second = sides.spawn("cut-over --yes");
-    second.wait_for("open transaction");
+    open.commit().expect("committed");
+    let (mut second, mut open) = sides.hold_cut_over("f");
     open.commit().expect("a marker passes the fence");
     assert!(second.wait().success());
-    assert_eq!(sides.new.values(), "a b c d e");
+    assert_eq!(sides.new.values(), "a b c d e f");
 }
 
 #[test]
 fn a_cancel_ends_a_cut_over_that_is_still_running() {
     let (sides, _brokers) = Sides::start();
-    let mut open = sides.old.begin("shop", "d");
-    let mut cut_over = sides.spawn("cut-over --yes");
-    cut_over.wait_for("open transaction");
+    let (mut cut_over, mut open) = sides.hold_cut_over("d");
     sides.done("cut-over --cancel");
     open.commit().expect("committed");
     assert!(!cut_over.wait().success());
@@ -129,8 +124,7 @@ fn a_cancel_ends_a_cut_over_that_is_still_running() {
 #[test]
 fn a_source_that_freezes_after_the_fence_opens_nothing() {
     let (sides, brokers) = Sides::start();
-    let mut open = sides.old.begin("shop", "d");
-    sides.spawn("cut-over --yes").wait_for("open transaction");
+    let (_, mut open) = sides.hold_cut_over("d");
     let frozen = Suspended::new(brokers[0].pid()).expect("it runs");
     assert_has(
         &sides.exits(1, &format!("cut-over --yes {}", super::forced::impatient(&brokers[1]))),
@@ -184,8 +178,7 @@ fn a_round_trip_keeps_offsets_settings_and_new_partitions() {
     sides.new.commit("billing", 6);
     sides.new.tool("configs alter --topic orders --add-config retention.ms=-1", "");
     sides.new.admin().create_partitions(TOPIC, 2).expect("an open topic");
-    let mut open = sides.new.begin("shop", "f");
-    sides.spawn("back --yes").wait_for("open transaction");
+    let (_, mut open) = sides.hold("back --yes", &sides.new, "f");
     sides.done("back --cancel");
     assert_eq!(sides.new.state(), Some(Open));
     open.commit().expect("committed");
@@ -199,17 +192,16 @@ fn a_round_trip_keeps_offsets_settings_and_new_partitions() {
     sides.old.begin("shop", "g").commit().expect("committed");
     assert_eq!(sides.old.values(), "a b c d e f g");
 
-    for command in ["check", "status", "verify", "run --exit-at-end", "cut-over --yes"] {
+    for command in ["check", "status", "verify", "cut-over --yes"] {
         assert_has(&sides.exits(1, command), &["orders", "delete it on the target"]);
     }
     assert_has(&sides.exits(1, "cut-over --force --yes"), &["Left out", "orders"]);
-    sides.new.tool("topics delete --topic orders", "");
     sides.done("run --exit-at-end");
     assert_eq!(sides.new.values(), "a b c d e f g");
 }
 
 #[test]
-fn effective_settings_are_copied_and_offsets_are_never_lowered() {
+fn effective_settings_are_copied_and_the_targets_own_offsets_are_not_lowered() {
     let brokers = [options().with("log.retention.hours", "1000"), options()].map(Broker::start);
     let sides = Sides::between(brokers[0].bootstrap(), brokers[1].bootstrap());
     sides.old.commit("billing", 3);
@@ -218,6 +210,7 @@ fn effective_settings_are_copied_and_offsets_are_never_lowered() {
     let changes = "flush.messages=9,max.message.bytes=78,segment.ms=5000000";
     sides.old.tool(&format!("configs alter --topic orders --add-config {changes}"), "");
     sides.old.commit("billing", 1);
+    sides.new.commit("billing", 3);
     assert_has(&sides.done("check"), &["flush.messages is not copied", "1 on the source, 3 on"]);
     assert_has(&sides.done("cut-over --yes"), &["orders-0: 1 on the source, 3 on the target"]);
     let names = ["flush.messages", "max.message.bytes", "segment.ms"];
@@ -229,29 +222,10 @@ fn effective_settings_are_copied_and_offsets_are_never_lowered() {
 fn a_difference_in_offsets_that_the_plan_did_not_show_opens_nothing() {
     let (sides, _brokers) = Sides::start();
     sides.old.commit("billing", 1);
-    let mut open = sides.old.begin("shop", "d");
-    let mut cut_over = sides.spawn("cut-over --yes");
-    cut_over.wait_for("open transaction");
+    let (mut cut_over, mut open) = sides.hold_cut_over("d");
     sides.new.commit("billing", 3);
     open.commit().expect("committed");
     cut_over.wait_for("the plan did not show: billing");
     assert_eq!((cut_over.wait().code(), sides.new.state()), (Some(1), Some(Copying)));
-}
-
-#[test]
-fn the_check_names_a_share_group_that_stays_behind() {
-    let (sides, [old, _new]) = Sides::start();
-    sides.old.commit("billing", 2);
-    let reset = resetting("workers", TOPIC, &[1]);
-    eventually("a share group", || {
-        ask(old.address(), 0, &reset, |it| (it.error_code == 0).then_some(()))
-    });
-    assert_has(
-        &sides.done("check"),
-        &["group workers is a share group, whose state is not copied"],
-    );
-    sides.done("cut-over --yes");
-    assert_eq!(sides.new.committed("billing").offset, 2);
-    let groups = sides.new.admin().list_groups().expect("a list");
-    assert!(groups.iter().all(|it| it.group_id != "workers"));
+    assert_eq!(sides.old.state(), None, "the fence is lifted");
 }

@@ -131,4 +131,25 @@ fn a_target_that_allows_everyone_gets_no_first_acl() {
     let said = sides.exits(0, "run --exit-at-end --topic orders");
     assert_has(&said, &["allow.everyone.if.no.acl.found"]);
     assert!(!sides.root.new.tool("acls list", "").contains("alice"));
+    let refused = sides.exits(1, "cut-over --yes --topic orders");
+    assert_has(&refused, &["open to everyone: orders", "--skip-acls"]);
+    sides.exits(0, "cut-over --yes --topic orders --skip-acls");
+}
+
+#[test]
+fn a_user_who_may_not_read_acls_and_quotas_can_leave_them_out() {
+    let sides = Secured::start(&[]);
+    sides.allow_on_target();
+    allow(&sides.root.old, "--topic *", "Read DescribeConfigs");
+    allow(&sides.root.old, "--group *", "Describe");
+    allow(&sides.root.old, "--cluster", "ClusterAction");
+    sides.root.old.commit("billing", 2);
+    assert_has(&sides.exits(1, "check --topic orders"), &["--skip-acls", "--skip-quotas"]);
+    let flags = "--topic orders --skip-acls --skip-quotas";
+    sides.exits(0, &format!("run --exit-at-end {flags}"));
+    assert_eq!(sides.root.new.offset("billing"), Some(2));
+    sides.root.old.admin().delete_group("billing").expect("an empty group");
+    sides.exits(0, &format!("cut-over --yes {flags}"));
+    assert_eq!(sides.root.new.values(), "a b c");
+    assert_eq!(sides.root.new.offset("billing"), None, "it needs no Delete on the group");
 }

@@ -106,6 +106,11 @@ impl Side {
         offsets.remove(&(TOPIC.into(), 0)).expect("an offset")
     }
 
+    pub fn offset(&self, group: &str) -> Option<i64> {
+        let offsets = self.admin().group_offsets(group).expect("a coordinator");
+        offsets.get(&(TOPIC.into(), 0)).map(|it| it.offset).filter(|it| *it >= 0)
+    }
+
     /// A topic's setting, and whether it is the topic's own.
     pub fn setting(&self, topic: &str, name: &str) -> (String, bool) {
         let found = self.admin().describe_configs(&Resource::Topic(topic.into()), Some(&[name]));
@@ -153,6 +158,27 @@ impl Sides {
 
     pub fn spawn(&self, line: &str) -> Process {
         Process::spawn(&mut self.command(line, ""))
+    }
+
+    /// Starts a cut-over that waits behind its fence for a transaction with `value`.
+    pub fn hold_cut_over(&self, value: &str) -> (Process, TransactionalProducer) {
+        self.hold("cut-over --yes", &self.old, value)
+    }
+
+    /// Starts a command that fences `side`, and then waits for a transaction with `value`.
+    pub fn hold(&self, line: &str, side: &Side, value: &str) -> (Process, TransactionalProducer) {
+        // Step 1 waits only for the transactions that are open when it first looks.
+        let (mut earlier, mut process) = (side.begin("gate", "aborted"), self.spawn(line));
+        process.wait_for("waiting for open transactions");
+        let open = side.begin("shop", value);
+        earlier.abort().expect("aborted");
+        process.wait_for("step 2 of");
+        eventually("the topic is fenced", || {
+            let is_fenced = process.log().contains("step 3 of 6")
+                || line.starts_with("back") && side.state() == Some(MirrorState::Fenced);
+            is_fenced.then_some(())
+        });
+        (process, open)
     }
 
     /// Runs a command up to `place`, and kills it there. This needs a debug binary.

@@ -63,11 +63,24 @@ pub fn millrace(nodes: usize) -> Cluster {
     configure(nodes, &[])
 }
 
+/// The same with the built-in replication factor and minimum.
+pub fn with_defaults(nodes: usize) -> Cluster {
+    let mut cluster = millrace(nodes);
+    for node in cluster.nodes() {
+        node.unset("default.replication.factor");
+        node.unset("min.insync.replicas");
+    }
+    cluster
+}
+
 /// Stopped, formatted nodes of Kafka 4.4.
 pub fn kafka(nodes: usize) -> Cluster {
     let mut cluster = configure(nodes, &KAFKA_SETTINGS);
     for node in cluster.nodes() {
         node.run_kafka(java_arguments(&jars(), "kafka.Kafka"));
+        node.set("share.coordinator.state.topic.num.partitions", "1");
+        node.set("share.coordinator.state.topic.replication.factor", "1");
+        node.set("share.coordinator.state.topic.min.isr", "1");
         let mut format = tool("kafka.tools.StorageTool");
         format.args(["format", "-t", "bWlsbHJhY2UtY29tcGFyZQ", "-c"]).arg(node.write_settings());
         let mut format = Process::spawn(&mut format);
@@ -79,18 +92,26 @@ pub fn kafka(nodes: usize) -> Cluster {
 /// Three stopped brokers of Kafka 3.9, and their running ZooKeeper. Only with ZooKeeper and an
 /// inter-broker protocol below 3.0 does Kafka write the message formats v0 and v1.
 pub fn old_kafka() -> (Cluster, Process) {
-    let (jars, port) = (old_jars(), free_port().to_string());
-    let mut cluster = configure(3, &KAFKA_SETTINGS);
+    let (mut cluster, zookeeper) = zookeeper_kafka(OLD_VERSION, 3);
+    cluster.nodes().iter_mut().for_each(|it| it.set("inter.broker.protocol.version", "2.8"));
+    (cluster, zookeeper)
+}
+
+/// Stopped brokers of a release before 4.0, and their running ZooKeeper.
+pub fn zookeeper_kafka(version: &str, nodes: usize) -> (Cluster, Process) {
+    let (jars, port) = (old_jars(version), free_port().to_string());
+    let mut cluster = configure(nodes, &KAFKA_SETTINGS);
     for node in cluster.nodes() {
         node.run_kafka(java_arguments(&jars, "kafka.Kafka"));
         for name in ["process.roles", "controller.quorum.voters", "controller.listener.names"] {
             node.unset(name);
         }
+        let id = node.setting("node.id").to_owned();
+        node.set("broker.id", &id);
         node.set("listeners", &format!("PLAINTEXT://{}", node.address()));
         node.set("zookeeper.connect", &format!("127.0.0.1:{port}"));
         node.set("zookeeper.session.timeout.ms", "4000");
         node.set("zookeeper.connection.timeout.ms", "120000");
-        node.set("inter.broker.protocol.version", "2.8");
     }
     let data = cluster.node(1).data_dir().with_file_name("zookeeper");
     let file = data.with_extension("properties");
@@ -121,16 +142,16 @@ fn jars() -> PathBuf {
     Installation::fetch().expect("Kafka's jars").lib().to_owned()
 }
 
-fn old_jars() -> PathBuf {
-    let home = install::cache("old-kafka").expect("a cache folder");
+fn old_jars(version: &str) -> PathBuf {
+    let home = install::cache(&format!("kafka-{version}")).expect("a cache folder");
     let fetch = |home: &Path| {
         let mut maven = Command::new("mvn");
         maven.args(["-q", "-B", "dependency:copy-dependencies", "-f"]);
         maven.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../bench/kafka/pom.xml"));
-        maven.arg(format!("-Dkafka.version={OLD_VERSION}"));
-        maven.arg("-DexcludeArtifactIds=slf4j-reload4j");
+        maven.arg(format!("-Dkafka.version={version}"));
+        maven.arg("-DexcludeArtifactIds=slf4j-reload4j,slf4j-log4j12");
         install::run(maven.arg(format!("-DoutputDirectory={}", home.display())))
     };
-    install::once(&home, OLD_VERSION, fetch).expect("Kafka's jars");
+    install::once(&home, version, fetch).expect("Kafka's jars");
     home
 }

@@ -5,4 +5,5 @@ mod groups;
 mod kills;
 mod load;
 mod moves;
+mod round_trips;
 mod secured;

@@ -3,28 +3,47 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-use millrace_engine::types::{TopicId, lean::LeanCollect};
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::{
     client::{
         admin::{
-            Admin, GroupKind, MirrorSupport, MirroredTopic,
+            Admin, MirrorSupport,
             Operation::{
                 self, Alter, AlterConfigs, ClusterAction, Create, Describe, DescribeConfigs, Read,
                 Write,
             },
         },
-        cluster::TopicInfo,
         error::Result,
+        group::Partitions,
     },
     wire::ApiId,
 };
 
 use super::{
+    checkpoints,
+    cut_over::{
+        fence::Fence,
+        forced,
+        topics::{Topics, is_copy},
+    },
     dialog::{none_of, some_of},
+    forecast,
     inventory::{Inventory, require_support, tombstone_retentions},
+    machine::{
+        cut_over::refuse_shared_ids,
+        groups::{Rules, reconcile},
+        shown,
+    },
+    replicas,
     selection::{Selection, TopicFlags},
     sides::{Side, SideFlags},
-    sync::{self, notes, settings},
+    sync::{
+        self, Scope,
+        groups::Survey,
+        notes::{self, Notes},
+        offsets::{self, Depth},
+        settings,
+    },
 };
 use crate::{
     failure::{Failure, Outcome},
@@ -41,6 +60,8 @@ pub struct Check {
     sides: SideFlags,
     #[command(flatten)]
     topics: TopicFlags,
+    #[command(flatten)]
+    scope: Scope,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -52,7 +73,12 @@ impl Check {
         let (sides, selection) = (self.sides.sides()?, self.topics.selection()?);
         let (mut source, mut target) = (sides.source.admin()?, connect_target(&sides.target)?);
         let names = selected(&mut source, &selection)?;
-        let report = examine(&mut source, &mut target, &names)?;
+        let wanted =
+            Move { selection: &selection, names: &names, scope: &self.scope, factor: None };
+        let mut report = examine(&mut source, &mut target, &wanted)?;
+        if report.problems.is_empty() {
+            report.add_copies(&mut target, &names)?;
+        }
         let printed = self.print(names, &report);
         match report.problems.len() {
             0 => printed,
@@ -103,16 +129,21 @@ pub fn selected(admin: &mut Admin, selection: &Selection) -> Outcome<Vec<String>
     Ok(Vec::from_iter(BTreeSet::from_iter(names)))
 }
 
-/// Whether the source's topic is not the one that was copied.
-pub fn is_recreated(theirs: &TopicInfo, ours: &MirroredTopic) -> bool {
-    let ids =
-        [theirs.topic_id, ours.mirror.source.as_ref().map_or(TopicId::NONE, |it| it.topic_id)];
-    ids[0] != ids[1] && !ids.contains(&TopicId::NONE)
+/// What is to be moved.
+#[derive(Debug)]
+pub struct Move<'a> {
+    pub selection: &'a Selection,
+    /// The sorted names of the topics.
+    pub names: &'a [String],
+    pub scope: &'a Scope,
+    /// `--replication-factor`.
+    pub factor: Option<i16>,
 }
 
-/// Examines the move of the topics with these sorted names.
-pub fn examine(source: &mut Admin, target: &mut Admin, names: &[String]) -> Outcome<Report> {
-    let (names, mut report) = (Vec::from_iter(names.iter().map(String::as_str)), Report::default());
+/// Examines a move. It tries whatever could fail after the fence.
+pub fn examine(source: &mut Admin, target: &mut Admin, wanted: &Move<'_>) -> Outcome<Report> {
+    let names = Vec::from_iter(wanted.names.iter().map(String::as_str));
+    let mut report = Report::default();
     if names.is_empty() {
         report.problems.push(
             "the source has no selected topic that this user may describe; a regular expression \
@@ -120,26 +151,25 @@ pub fn examine(source: &mut Admin, target: &mut Admin, names: &[String]) -> Outc
                 .to_owned(),
         );
     }
-    report.add_permissions(source, target, &names)?;
+    report.add_permissions((source, target), &names, wanted.scope)?;
     let lacks_permissions = !report.problems.is_empty();
     match Inventory::of(source, target) {
-        Ok(inventory) => {
-            let selection = Selection::of(&names);
-            let topics = inventory.topics(&selection).into_iter();
-            let problems =
-                topics.filter_map(|(name, it)| Some(format!("topic {name}: {}", it.problem()?)));
-            // A misspelled name comes before the permissions that are missing for it.
-            report.problems.splice(..0, problems);
-        }
+        Ok(inventory) => report.add_topics(&inventory, &names, wanted),
         Err(_) if lacks_permissions => {}
         Err(failure) => return Err(failure),
     }
-    let results = [
+    let (is_movable, partitions) = (report.problems.is_empty(), partitions(source, &names)?);
+    let mut results = vec![
         report.add_settings(source, &names),
-        report.add_groups(source, target, &names),
+        report.add_groups((source, target), (&partitions, wanted.scope), false),
         report.add_users(source, target),
-        sync::withheld(source, target, &names).map(|lines| report.warnings.extend(lines)),
+        report.add_access((source, target), &names, wanted.scope),
     ];
+    if is_movable {
+        let tiered = forecast::tiered_topics((source, target), &names, &partitions);
+        results.push(tiered.map(|lines| report.warnings.extend(lines)));
+        results.push(report.add_fence(source, &names, &partitions));
+    }
     let errors = results.into_iter().filter_map(Result::err);
     let unexplained = errors.filter(|it| !(lacks_permissions && it.is_authorization_failure()));
     report.problems.extend(unexplained.map(|it| it.to_string()));
@@ -147,17 +177,29 @@ pub fn examine(source: &mut Admin, target: &mut Admin, names: &[String]) -> Outc
 }
 
 /// Examines a return to Millrace, whose `target` has the topics already.
-pub fn examine_return(source: &mut Admin, target: &mut Admin, names: &[&str]) -> Outcome<Report> {
-    let mut report = Report::default();
-    report.add_permissions(source, target, names)?;
+pub fn examine_return(
+    source: &mut Admin,
+    target: &mut Admin,
+    names: &[&str],
+    scope: &Scope,
+) -> Outcome<Report> {
+    let (mut report, partitions) = (Report::default(), partitions(source, names)?);
+    report.add_permissions((source, target), names, scope)?;
     report.refuse_problems()?;
-    report.add_groups(source, target, names)?;
+    report.add_groups((source, target), (&partitions, scope), true)?;
     report.add_users(source, target)?;
+    report.add_fence(source, names, &partitions)?;
     let retentions = tombstone_retentions(source, names)?;
     let compacted = retentions.iter().filter(|it| matches!(it.1, Ok(Some(_)))).map(|it| it.0);
     let what = "the return stops if the cut-over is older than delete.retention.ms";
     report.warnings.extend(none_of(what, compacted).err());
     Ok(report)
+}
+
+fn partitions(admin: &mut Admin, names: &[&str]) -> Result<Partitions> {
+    let topics = admin.fresh_metadata(Some(names))?.topics;
+    let count = |length: usize| i32::try_from(length).unwrap_or(i32::MAX);
+    Ok(sync::partitions_of(topics.iter().map(|(name, it)| (&**name, count(it.partitions.len())))))
 }
 
 /// The findings about a move.
@@ -171,6 +213,8 @@ pub struct Report {
     users: Vec<String>,
     /// The groups whose offsets will differ.
     conflicts: BTreeSet<String>,
+    /// What the fence will do.
+    fence: String,
 }
 
 impl Report {
@@ -179,9 +223,13 @@ impl Report {
         if self.problems.is_empty() { Ok(()) } else { Err(Failure::line(self.problems.join("; "))) }
     }
 
-    /// Whether a warning says that the offsets of this group will differ.
-    pub fn warns_of_group(&self, id: &str) -> bool {
-        self.conflicts.contains(id)
+    /// The groups of which a warning says that their offsets will differ.
+    pub fn warned_groups(&self) -> &BTreeSet<String> {
+        &self.conflicts
+    }
+
+    pub fn fence(&self) -> &str {
+        &self.fence
     }
 
     /// A line for each thing that stays behind.
@@ -195,12 +243,16 @@ impl Report {
 
     fn add_permissions(
         &mut self,
-        source: &mut Admin,
-        target: &mut Admin,
+        (source, target): (&mut Admin, &mut Admin),
         names: &[&str],
+        scope: &Scope,
     ) -> Result<()> {
+        let for_access = |acls, quotas| {
+            let needed = [scope.has_acls().then_some(acls), scope.has_quotas().then_some(quotas)];
+            Vec::from_iter(needed.into_iter().flatten())
+        };
         let (mut on_cluster, mut on_topics) =
-            (vec![Describe, DescribeConfigs], vec![Read, DescribeConfigs]);
+            (for_access(Describe, DescribeConfigs), vec![Read, DescribeConfigs]);
         if source.mirror_support()? == MirrorSupport::Ready {
             on_cluster.push(ClusterAction);
         } else if source.supports_api(ApiId::IncrementalAlterConfigs)? {
@@ -211,7 +263,7 @@ impl Report {
             self.problems.push(line.to_owned());
         }
         self.require(("source", source), &on_cluster, &on_topics, names)?;
-        let on_cluster = [ClusterAction, Alter, AlterConfigs];
+        let on_cluster = [vec![ClusterAction], for_access(Alter, AlterConfigs)].concat();
         self.require(("target", target), &on_cluster, &[Read, Alter, AlterConfigs], names)?;
         let may_create = !target.permissions(&[])?.0.lacks(Create);
         let on_notes = if may_create { &[Read, Write][..] } else { &[Read, Write, Create] };
@@ -226,11 +278,19 @@ impl Report {
         names: &[&str],
     ) -> Result<()> {
         let (cluster, topics) = admin.permissions(names)?;
-        for operation in on_cluster.iter().filter(|it| cluster.lacks(**it)) {
+        // Without Describe, which only the ACLs need, a broker does not say what else is allowed.
+        let is_told =
+            !cluster.lacks(Describe) || on_cluster.iter().any(|it| [Describe, Alter].contains(it));
+        for operation in on_cluster.iter().filter(|it| is_told && cluster.lacks(**it)) {
             let is_hidden = cluster.lacks(Describe) && *operation != Describe;
             let doubt = if is_hidden { ", or it is hidden for lack of Describe" } else { "" };
-            self.problems
-                .push(format!("{side}: missing {} on the cluster{doubt}", operation.name()));
+            let advice = match operation {
+                Describe | Alter => "; --skip-acls does without",
+                DescribeConfigs | AlterConfigs => "; --skip-quotas does without",
+                _ => "",
+            };
+            let name = operation.name();
+            self.problems.push(format!("{side}: missing {name} on the cluster{doubt}{advice}"));
         }
         for operation in on_topics {
             let denied = topics.iter().filter(|it| it.1.lacks(*operation)).map(|it| it.0);
@@ -265,31 +325,126 @@ impl Report {
         Ok(())
     }
 
-    fn add_groups(&mut self, source: &mut Admin, target: &mut Admin, names: &[&str]) -> Result<()> {
-        for group in source.list_groups()?.iter().filter(|it| it.kind() == GroupKind::Share) {
-            self.warnings.push(format!(
-                "group {} is a share group, whose state is not copied; set its start offsets with \
-                 `millrace groups reset-offsets --share`",
-                group.group_id
-            ));
+    fn add_topics(&mut self, inventory: &Inventory, names: &[&str], wanted: &Move<'_>) {
+        let selection = Selection::of(names);
+        let topics = inventory.topics(&selection).into_iter();
+        let problems =
+            topics.filter_map(|(name, it)| Some(format!("topic {name}: {}", it.problem()?)));
+        // A misspelled name comes before the permissions that are missing for it.
+        self.problems.splice(..0, problems);
+        let Some(source) = inventory.source() else { return };
+        self.warnings.extend(replicas::shortfalls(
+            (source, inventory.target()),
+            names,
+            wanted.factor,
+        ));
+        let all = wanted.selection.with_vendors();
+        let vendors = source.topics.values().filter(|it| {
+            !it.internal && all.contains(&it.name) && !wanted.selection.contains(&it.name)
+        });
+        let what = "vendors' topics are left out, unless --topic or --include selects them";
+        self.warnings.extend(none_of(what, vendors.map(|it| &it.name)).err());
+    }
+
+    /// Adds what would keep step 2 or 3 from ending.
+    fn add_fence(
+        &mut self,
+        source: &mut Admin,
+        names: &[&str],
+        partitions: &Partitions,
+    ) -> Result<()> {
+        let fence = Fence::choose(source)?;
+        let trial = fence.try_out(source, names)?;
+        let refused = none_of("the source refuses the fence", trial.refusals()).err();
+        let advice = "leave these topics out with --exclude; to move them, stop their producers, \
+                      and use `mirror run --exit-at-end` and --force";
+        self.problems.extend(refused.map(|line| format!("{line}; {advice}")));
+        self.warnings.extend(trial.leaks());
+        self.fence = trial.describe();
+        if fence.hits_followers(source)? {
+            let topics = source.metadata(Some(names))?.topics;
+            let replicated =
+                topics.values().filter(|it| replicas::count(it) > 1).map(|it| &it.name);
+            let what = "a fence under load stops the followers of Kafka before 2.6, so the \
+                        cut-over waits until you have stopped the producers of";
+            self.warnings.extend(none_of(what, replicated).err());
         }
-        let (groups, own) = (source.survey_groups(false)?, notes::TOPIC.to_owned());
-        let hidden = groups
+        self.warnings.extend(forecast::long_transactions(source, partitions)?);
+        Ok(())
+    }
+
+    /// Adds what the cut-over finds out in its first step, and what its flags can override.
+    fn add_copies(&mut self, target: &mut Admin, names: &[String]) -> Outcome {
+        let mirrors = target.describe_mirrors()?;
+        let copies =
+            Topics::of(&mirrors).only(|name, it| is_copy(it) && names.iter().any(|it| it == name));
+        if copies.is_empty() {
+            return Ok(());
+        }
+        for (key, checkpoint) in checkpoints::read(target, &mirrors)? {
+            let stop = checkpoint.stop.filter(|_| copies.get(&key.0).is_some());
+            self.problems.extend(stop.map(|why| format!("{} has stopped: {why}", shown(&key))));
+        }
+        self.problems
+            .extend(forced::refuse_unfinished(target, &copies).err().map(|it| it.to_string()));
+        let tails = Fence::State.tails(target, &copies.partitions())?;
+        self.warnings.extend(refuse_shared_ids(&tails).err());
+        Ok(())
+    }
+
+    fn add_access(
+        &mut self,
+        admins: (&mut Admin, &mut Admin),
+        names: &[&str],
+        scope: &Scope,
+    ) -> Result<()> {
+        let (lines, unprotected) = sync::withheld(admins, scope, names)?;
+        self.warnings.extend(lines);
+        let what = "the target has allow.everyone.if.no.acl.found=true, so these topics would lose \
+                    their ACLs and be open to everyone";
+        let advice = "add the first ACL of each there, or pass --skip-acls";
+        self.problems.extend(none_of(what, unprotected).err().map(|it| format!("{it}; {advice}")));
+        Ok(())
+    }
+
+    fn add_groups(
+        &mut self,
+        (source, target): (&mut Admin, &mut Admin),
+        (partitions, scope): (&Partitions, &Scope),
+        is_return: bool,
+    ) -> Result<()> {
+        let listed = source.survey_groups(false)?;
+        let hidden = listed
             .iter()
             .filter(|it| it.1.error.as_ref().is_some_and(|it| it.is_authorization_failure()));
         self.add_missing("source", Describe, "group", hidden.map(|it| it.0).collect());
-        let moving = groups
-            .iter()
-            .filter(|it| it.1.offsets.keys().any(|it| names.binary_search(&&*it.0).is_ok()));
-        let mut denied = Vec::new();
-        for id in moving.map(|it| it.0).chain([&own]) {
+        let mut mirrors = target.describe_mirrors()?;
+        let source_id = sync::cluster_id(source)?;
+        mirrors.topics.retain(|_, it| sync::is_from(it, &source_id));
+        let mut notes = Notes::read(target, &source_id).ok();
+        let (noted, wanted) = ((&mirrors, notes.as_mut()), (partitions, scope.groups()));
+        let Survey { theirs, ours, .. } =
+            Survey::take((source, target), noted, wanted, Depth::Readers)?;
+        let moving = theirs.iter().filter(|it| !it.1.offsets.is_empty());
+        let (mut denied, own) = (Vec::new(), notes::TOPIC.to_owned());
+        for id in moving.clone().map(|it| it.0).chain([&own]) {
             denied.extend(target.group_permissions(id)?.lacks(Read).then_some(id));
         }
         self.add_missing("target", Read, "group", denied);
-        for (id, line) in sync::offsets::conflicts(source, target, names)? {
+        let ends = partitions.iter().map(|key| (key.clone(), i64::MAX)).collect_map();
+        let rules = Rules { is_plan: true, is_return, ..Rules::default() };
+        for (id, line) in reconcile((&theirs, &ours), &ends, rules).differences {
             self.conflicts.insert(id);
             self.warnings.push(line);
         }
+        let reading = theirs.iter().filter(|it| it.1.is_reading).map(|it| it.0);
+        let what = "the cut-over starts only after you have stopped the consumers of";
+        self.warnings.extend(none_of(what, reading).err());
+        let what = "only start offsets are copied, so finished records after them are delivered \
+                    again to the share groups";
+        self.warnings
+            .extend(none_of(what, moving.filter(|it| it.1.is_share()).map(|it| it.0)).err());
+        self.warnings.extend(offsets::doubts(&theirs, scope.groups()));
         Ok(())
     }
 
@@ -301,7 +456,10 @@ impl Report {
             return Ok(());
         }
         // Kafka 4.4 never responds to a denied request for all users.
-        if source.permissions(&[])?.0.lacks(Describe) {
+        if source.permissions(&[])?.0.lacks(Describe) || target.permissions(&[])?.0.lacks(Describe)
+        {
+            let line = "this user may not list SCRAM users; create the source's on the target";
+            self.warnings.push(line.to_owned());
             return Ok(());
         }
         let users = |admin: &mut Admin| -> Result<BTreeSet<_>> {

@@ -65,26 +65,51 @@ impl Steps {
     }
 }
 
+/// Decides the pauses of one wait, when to report it, and when to give up. It reads no clock.
+#[derive(Debug)]
+pub struct Waiting {
+    start: Duration,
+    timeout: Duration,
+    next_report: Duration,
+}
+
+impl Waiting {
+    pub fn new(start: Duration, timeout: Duration) -> Self {
+        Self { start, timeout, next_report: Duration::from_secs(1) }
+    }
+
+    /// Returns a line to say, if one is due, and the pause before the next attempt.
+    pub fn pause(
+        &mut self,
+        awaited: &str,
+        now: Duration,
+    ) -> Result<(Option<String>, Duration), String> {
+        let waited = now - self.start;
+        if waited >= self.timeout {
+            return Err(format!("timed out waiting for {awaited}"));
+        }
+        let line = (waited >= self.next_report).then(|| {
+            self.next_report = waited + Duration::from_secs(5);
+            format!("  waiting for {awaited}")
+        });
+        Ok((line, (waited / 10).clamp(Duration::from_millis(20), Duration::from_millis(250))))
+    }
+}
+
 /// Calls `attempt` until it has a value. Until then it returns what it is waiting for.
 pub fn wait<T>(
     timeout: Duration,
     mut attempt: impl FnMut() -> Outcome<Result<T, String>>,
 ) -> Outcome<T> {
-    let (start, mut next_report) = (Instant::now(), Duration::from_secs(1));
+    let (start, mut waiting) = (Instant::now(), Waiting::new(Duration::ZERO, timeout));
     loop {
         let awaited = match attempt()? {
             Ok(value) => return Ok(value),
             Err(awaited) => awaited,
         };
-        let waited = start.elapsed();
-        if waited >= timeout {
-            return Err(Failure::line(format!("timed out waiting for {awaited}")));
-        }
-        if waited >= next_report {
-            say(format!("  waiting for {awaited}"));
-            next_report = waited + Duration::from_secs(5);
-        }
-        thread::sleep((waited / 10).clamp(Duration::from_millis(20), Duration::from_millis(250)));
+        let (line, pause) = waiting.pause(&awaited, start.elapsed()).map_err(Failure::Line)?;
+        line.into_iter().for_each(say);
+        thread::sleep(pause);
     }
 }
 

@@ -17,7 +17,8 @@ pub const COPY_AGAIN: &str = "to copy the topic again, delete it on the target";
 
 /// Why a former copy does not follow its source, and what the operator can do.
 pub const MOVED_AWAY: &str = "the writes have moved back or on, so the target's topic is read-only \
-    and gets no new records; once that move is done, delete it on the target to copy it again";
+    and gets no new records; after a return to Millrace, `mirror run` makes it follow again; \
+    otherwise delete it on the target to copy it again, once that move is done";
 
 /// The status of a selected topic on the target.
 #[derive(Clone, Debug)]
@@ -163,15 +164,20 @@ impl Inventory {
         if source_id != origin.cluster_id {
             return TopicStatus::Blocked(other_cluster(&origin.cluster_id, source_id));
         }
-        let is_other =
-            |id| id != origin.topic_id && ![id, origin.topic_id].contains(&TopicId::NONE);
         match self.original(name) {
             _ if copy.mirror.state != MirrorState::Copying => TopicStatus::Mirrored(copy),
             None => TopicStatus::Deleted(copy),
-            Some(original) if is_other(original.topic_id) => TopicStatus::Recreated(copy),
+            Some(original) if is_recreated(original, copy) => TopicStatus::Recreated(copy),
             Some(_) => TopicStatus::Mirrored(copy),
         }
     }
+}
+
+/// Whether the source's topic is not the one that was copied.
+pub fn is_recreated(theirs: &TopicInfo, ours: &MirroredTopic) -> bool {
+    let ids =
+        [theirs.topic_id, ours.mirror.source.as_ref().map_or(TopicId::NONE, |it| it.topic_id)];
+    ids[0] != ids[1] && !ids.contains(&TopicId::NONE)
 }
 
 /// Why a copy from the cluster `expected` does not continue.

@@ -13,11 +13,12 @@ use millrace_net::client::admin::{Admin, End, MirrorState};
 use super::{
     checkpoints::{Checkpoint, Key},
     copier::{Copier, Options},
+    cut_over::fence,
     inventory::Inventory,
     late_records,
     selection::{NO_TOPIC, Selection, TopicFlags},
     sides::{SideFlags, Sides},
-    sync::Syncer,
+    sync::{Scope, Syncer},
     warnings::{Retries, counted, grouped, warn},
 };
 use crate::{
@@ -43,6 +44,8 @@ pub struct Run {
     topics: TopicFlags,
     #[command(flatten)]
     options: Options,
+    #[command(flatten)]
+    scope: Scope,
     /// Exit once all that the source had at the start is copied; fail if a partition is stopped
     #[arg(long)]
     exit_at_end: bool,
@@ -53,7 +56,7 @@ impl Run {
     pub fn run(self) -> Outcome {
         let (sides, selection) = (self.sides.sides()?, self.topics.selection()?);
         let mut reporter = Reporter { started_ms: now_ms(), ..Reporter::default() };
-        let mut follower = Follower::start(&sides, selection, self.options)?;
+        let mut follower = Follower::start(&sides, selection, self.options, self.scope)?;
         let copier = follower.copier.clone();
         let is_signalled =
             signal::flag().map_err(|it| Failure::line(format!("cannot handle signals: {it}")))?;
@@ -134,10 +137,12 @@ struct Follower {
     syncer: Syncer,
     retries: Retries,
     late: BTreeMap<Key, String>,
+    /// The topics whose fence is gone.
+    lifted: BTreeSet<String>,
 }
 
 impl Follower {
-    fn start(sides: &Sides, selection: Selection, options: Options) -> Outcome<Self> {
+    fn start(sides: &Sides, selection: Selection, options: Options, scope: Scope) -> Outcome<Self> {
         let (mut source, target) = (sides.source.quiet_admin()?, sides.target.quiet_admin()?);
         let named = Vec::from_iter(selection.named().iter().map(String::as_str));
         let topics = source.metadata(Some(&named))?.topics;
@@ -148,8 +153,8 @@ impl Follower {
             return Err(error.during("source").into());
         }
         let copier = Arc::new(Copier::start(sides, selection.clone(), options)?);
-        let (syncer, retries, late) = Default::default();
-        Ok(Self { copier, source, target, selection, syncer, retries, late })
+        let (syncer, (retries, late, lifted)) = (Syncer::new(scope), Default::default());
+        Ok(Self { copier, source, target, selection, syncer, retries, late, lifted })
     }
 
     fn follow(&mut self) -> ! {
@@ -233,6 +238,13 @@ impl Follower {
         let known = std::mem::replace(&mut self.late, late.clone());
         late.retain(|key, text| known.get(key) != Some(text));
         grouped(&late).iter().for_each(|(name, text)| warn(&format!("{name}: {text}")));
+        let admins = (&mut self.source, &mut self.target);
+        // A user who may not read the fence can still copy.
+        if let Ok(lifted) = fence::lifted(admins, &inventory, &self.selection) {
+            let new = lifted.difference(&self.lifted);
+            new.for_each(|name| warn(&format!("{name}: {}", fence::LIFTED)));
+            self.lifted = lifted;
+        }
         Ok(())
     }
 }

@@ -17,13 +17,26 @@ const INTERNAL: [&str; 6] = [
     "__millrace_mirror",
 ];
 
+/// How the names start of topics in which a vendor keeps the state of one cluster. The topics of
+/// ksqlDB start with `_confluent-ksql-`, and belong to its users.
+const VENDORS: [&str; 8] = [
+    "__amazon_msk_",
+    "_confluent",
+    "__CruiseControlMetrics",
+    "__KafkaCruiseControl",
+    "__redpanda",
+    "_redpanda.",
+    "__strimzi",
+    "strimzi.cruisecontrol.",
+];
+
 /// The error for a selection that matches nothing.
 pub const NO_TOPIC: &str = "no topic is selected; check --from, --include and --exclude";
 
 /// The flags that select topics.
 #[derive(Clone, Debug, Args)]
 pub struct TopicFlags {
-    /// Topic to work on; repeat it for several [default: all except internal topics]
+    /// Topic to work on; repeat it for several [default: all except internal and vendors' topics]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     topic: Vec<String>,
     /// Work on the topics whose whole name matches this regular expression
@@ -39,6 +52,7 @@ impl TopicFlags {
     pub fn selection(&self) -> Outcome<Selection> {
         let selection = Selection {
             takes_all: self.topic.is_empty() && self.include.is_none(),
+            takes_vendors: false,
             named: self.topic.clone(),
             include: self.include.clone(),
             exclude: self.exclude.clone(),
@@ -58,6 +72,8 @@ impl TopicFlags {
 #[derive(Clone, Debug)]
 pub struct Selection {
     takes_all: bool,
+    /// Whether `takes_all` includes vendors' topics.
+    takes_vendors: bool,
     named: Vec<String>,
     include: Option<Pattern>,
     exclude: Option<Pattern>,
@@ -67,13 +83,21 @@ impl Selection {
     /// Exactly these topics.
     pub fn of(names: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         let named = names.into_iter().map(|name| name.as_ref().to_owned()).collect();
-        Self { takes_all: false, named, include: None, exclude: None }
+        Self { takes_all: false, takes_vendors: false, named, include: None, exclude: None }
+    }
+
+    /// The same, but without leaving out vendors' topics.
+    pub fn with_vendors(&self) -> Self {
+        Self { takes_vendors: true, ..self.clone() }
     }
 
     /// Whether `topic` is selected. An internal topic never is.
     pub fn contains(&self, topic: &str) -> bool {
         let matches = |it: &Option<Pattern>| it.as_ref().is_some_and(|it| it.takes(topic));
-        (self.takes_all || matches(&self.include) || self.named.iter().any(|name| name == topic))
+        let is_vendors = VENDORS.iter().any(|it| topic.starts_with(it))
+            && !topic.starts_with("_confluent-ksql-");
+        let is_default = self.takes_all && (self.takes_vendors || !is_vendors);
+        (is_default || matches(&self.include) || self.named.iter().any(|name| name == topic))
             && !matches(&self.exclude)
             && !INTERNAL.contains(&topic)
     }

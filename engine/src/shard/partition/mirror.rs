@@ -32,6 +32,9 @@ struct Leadership {
     /// The epoch and the lowest refused sequence number of each producer. The log takes any number
     /// from a new producer, so a later batch that is in flight at the cut-over could overtake it.
     refused: BTreeMap<ProducerId, (i16, i32)>,
+    /// The highest ID that was evicted from `refused`. A producer up to it must start at sequence
+    /// number 0, unless the log knows it.
+    evicted: Option<ProducerId>,
 }
 
 #[derive(Clone, Copy)]
@@ -61,13 +64,16 @@ impl Leadership {
             self.refused.insert(header.producer_id, (header.producer_epoch, header.base_sequence));
             if self.refused.len() > REFUSED_PRODUCERS_KEPT {
                 // The lowest ID was given out first.
-                self.refused.pop_first();
+                self.evicted = self.evicted.max(self.refused.pop_first().map(|it| it.0));
             }
         }
     }
 
-    /// Whether an earlier batch of the producer was refused.
+    /// Whether an earlier batch of the producer was refused, or may have been.
     fn overtakes_refused(&self, header: &Header) -> bool {
+        if Some(header.producer_id) <= self.evicted {
+            return header.base_sequence > 0;
+        }
         self.refused.get(&header.producer_id).is_some_and(|&(epoch, first)| {
             header.producer_epoch == epoch && header.base_sequence > first
         })

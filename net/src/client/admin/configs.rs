@@ -6,7 +6,10 @@ use millrace_engine::types::lean::LeanCollect;
 
 use super::{Admin, missing, old_configs, settled};
 use crate::{
-    client::{error::Result, links::Links},
+    client::{
+        error::{ClientError, Result},
+        links::Links,
+    },
     wire::typed::{
         StrBytes,
         describe_configs::{
@@ -251,25 +254,53 @@ impl Admin {
     /// # Errors
     /// That of the first topic that was rejected. Others may have been changed.
     pub fn alter_topic_configs(&mut self, changes: &[(String, Vec<AlterOp>)]) -> Result<()> {
+        changes.chunks(TOPICS_PER_REQUEST).try_for_each(|chunk| {
+            let refused = self.alter_some_topics(chunk, false)?.into_iter().next();
+            refused.map_or(Ok(()), |(topic, error)| {
+                Err(error.during(&format!("settings of topic {topic}")))
+            })
+        })
+    }
+
+    /// Asks whether the broker would accept these changes, and returns the error of each topic that
+    /// it would reject. Nothing is changed.
+    ///
+    /// # Errors
+    /// If no broker responds.
+    pub fn validate_topic_configs(
+        &mut self,
+        changes: &[(String, Vec<AlterOp>)],
+    ) -> Result<Vec<(String, ClientError)>> {
+        let mut refused = Vec::new();
+        for chunk in changes.chunks(TOPICS_PER_REQUEST) {
+            refused.extend(self.alter_some_topics(chunk, true)?);
+        }
+        Ok(refused)
+    }
+
+    /// Sends one request, and returns the rejected topics.
+    fn alter_some_topics(
+        &mut self,
+        changes: &[(String, Vec<AlterOp>)],
+        validate_only: bool,
+    ) -> Result<Vec<(String, ClientError)>> {
         let resource = |(topic, changes): &(String, Vec<AlterOp>)| {
             let mut entry = AlterConfigsResource::default();
             (entry.resource_type, entry.resource_name) = (TOPIC, topic.as_str().into());
             entry.configs = changes.iter().map(alterable).collect();
             entry
         };
-        changes.chunks(TOPICS_PER_REQUEST).try_for_each(|chunk| {
-            let mut request = IncrementalAlterConfigsRequest::default();
-            request.resources = chunk.iter().map(resource).collect();
-            self.call(|links, deadline| {
-                let results = links.call_any(&request, deadline)?.responses;
-                for it in &results {
-                    if let Err(error) = settled(it.error_code, it.error_message.as_deref())? {
-                        let topic = it.resource_name.as_str();
-                        return Ok(Err(error.during(&format!("settings of topic {topic}"))));
-                    }
-                }
-                Ok(if results.len() == chunk.len() { Ok(()) } else { Err(missing("a topic")) })
-            })?
+        let mut request = IncrementalAlterConfigsRequest::default();
+        request.resources = changes.iter().map(resource).collect();
+        request.validate_only = validate_only;
+        self.call(|links, deadline| {
+            let (results, mut refused) =
+                (links.call_any(&request, deadline)?.responses, Vec::new());
+            for it in &results {
+                let error = settled(it.error_code, it.error_message.as_deref())?.err();
+                refused.extend(error.map(|error| (it.resource_name.as_str().to_owned(), error)));
+            }
+            if results.len() == changes.len() { Ok(refused) } else { Err(missing("a topic")) }
         })
     }
 

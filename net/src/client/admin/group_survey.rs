@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
-use super::{Admin, checked, missing};
+use super::{Admin, GroupKind, checked, missing, settled};
 use crate::{
     client::{
         error::{ClientError, Result},
@@ -13,6 +13,9 @@ use crate::{
         ApiId, ErrorCode,
         typed::{
             StrBytes,
+            describe_share_group_offsets::{
+                DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+            },
             list_groups::ListGroupsRequest,
             offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseGroup},
         },
@@ -40,8 +43,8 @@ pub struct SurveyedGroup {
 }
 
 impl Admin {
-    /// Reads the offsets of all groups. With `is_stable`, those that a transaction is changing are
-    /// reported as pending, from Kafka 3.0 on.
+    /// Reads the offsets of all groups except share groups. With `is_stable`, those that a
+    /// transaction is changing are reported as pending, from Kafka 3.0 on.
     ///
     /// # Errors
     /// If any broker does not respond, because the list would be incomplete.
@@ -74,6 +77,60 @@ impl Admin {
             Ok(groups)
         })
     }
+
+    /// Reads the offsets of one group, which no broker needs to list, or the start offsets of a
+    /// share group. It does not find out whether the group is empty.
+    ///
+    /// # Errors
+    /// The broker's error for the group or for any partition. An unknown group has no offsets.
+    pub fn survey_group(
+        &mut self,
+        id: &str,
+        kind: GroupKind,
+        is_stable: bool,
+    ) -> Result<SurveyedGroup> {
+        let found = self.at_coordinator(id, |links, node_id, deadline| {
+            if kind == GroupKind::Share {
+                return start_offsets_at(links, node_id, id, deadline);
+            }
+            let found = offsets_at(links, node_id, &[id], is_stable, deadline)?.pop();
+            found.ok_or_else(|| missing("the group"))?
+        });
+        match found {
+            Err(error) if error.is_unknown_group() => Ok(SurveyedGroup::default()),
+            found => found,
+        }
+    }
+}
+
+fn start_offsets_at(
+    links: &mut Links,
+    node_id: i32,
+    id: &str,
+    deadline: Instant,
+) -> Result<SurveyedGroup> {
+    let mut wanted = DescribeShareGroupOffsetsRequestGroup::default();
+    (wanted.group_id, wanted.topics) = (id.into(), None);
+    let mut request = DescribeShareGroupOffsetsRequest::default();
+    request.groups = vec![wanted];
+    let found = links.call_node(node_id, &request, deadline)?.groups.pop();
+    let found = found.ok_or_else(|| missing("the group"))?;
+    checked(found.error_code, found.error_message.as_deref())?;
+    let mut group = SurveyedGroup::default();
+    for topic in &found.topics {
+        let name: Arc<str> = topic.topic_name.as_str().into();
+        for it in &topic.partitions {
+            match settled(it.error_code, it.error_message.as_deref())? {
+                Ok(()) if it.start_offset >= 0 => {
+                    let key = (name.clone(), it.partition_index);
+                    group.offsets.insert(key, Committed::at(it.start_offset));
+                }
+                Err(error) if !error.is_unknown_topic() => return Err(error),
+                _ => {}
+            }
+        }
+    }
+    Ok(group)
 }
 
 /// One result for each of `ids`, in order.

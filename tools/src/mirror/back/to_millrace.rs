@@ -1,26 +1,42 @@
 //! The way back to Millrace: the old topics become copies of the new ones, and are cut over.
 
-use millrace_engine::types::LeaderEpoch;
-use millrace_net::client::admin::{Admin, MirrorChange, MirrorSource, PartitionOffsets};
+use millrace_engine::types::{LeaderEpoch, lean::LeanCollect};
+use millrace_net::client::admin::{
+    Admin, MirrorChange, MirrorSource, MirrorState, PartitionOffsets,
+};
 
 use crate::{
     failure::{Failure, Outcome},
     mirror::{
         check,
-        copier::Options,
         cut_over::{
             self, MoveFlags,
+            executor::{Executor, Pair, source_ends},
             fence::Fence,
-            handover::{Handover, Pair, source_ends},
-            topics::{Topics, is_copy, shown},
+            handover,
+            topics::{Topics, is_copy},
         },
         dialog::{none_of, say, wait},
+        machine::{
+            cut_over::{Plan, STEPS},
+            shown,
+        },
         sides::Sides,
         sync::is_from,
     },
 };
 
 const ADVICE: &str = "--to is the cluster to return from";
+
+/// Those of the target's `mirrored` topics that have returned to `source`, and are copies again.
+pub fn standby(source: &mut Admin, mirrored: &Topics) -> Outcome<Topics> {
+    let returned = Topics::describe(source, |name, it| {
+        let origin = it.mirror.source.as_ref().map(|it| it.topic_id);
+        it.mirror.state == MirrorState::Open
+            && mirrored.get(name).is_some_and(|copy| is_copy(copy) && origin == Some(copy.id))
+    })?;
+    Ok(mirrored.only(|name, _| returned.get(name).is_some()))
+}
 
 /// Returns `topics`, which are those of `sides.target`.
 pub fn run(sides: &Sides, topics: &Topics, flags: &MoveFlags) -> Outcome {
@@ -49,22 +65,25 @@ pub fn run(sides: &Sides, topics: &Topics, flags: &MoveFlags) -> Outcome {
     refuse_diverged(&ends, &detached)?;
     topics.show(&format!("Return from {} to {}", sides.source, sides.target));
     say("Topic settings, ACLs and quotas are copied back too.");
-    let report = check::examine_return(new, old, &topics.names())?;
-    // The producer IDs of the old cluster in these logs belong to its own producers.
-    let handover = Handover::confirm(
-        Pair::connect(&sides, ADVICE)?,
-        report,
-        (flags.yes, flags.timeout()),
-        false,
-    )?;
+    let report = check::examine_return(new, old, &topics.names(), &flags.scope)?;
+    let plan = handover::confirm(&mut pair, topics.owned_names(), &report, flags)?;
 
+    let Pair { source: new, target: old, source_id: new_id } = &mut pair;
     // A forced cut-over has left the old topics writable.
     Fence::State.raise(old, &detached, flags.timeout())?;
     let partitions = ends.into_keys().collect();
-    refuse_diverged(&wait(flags.timeout(), || Fence::State.ends(old, &partitions))?, &detached)?;
+    let ends = wait(flags.timeout(), || {
+        let tails = Fence::State.tails(old, &partitions)?;
+        let moving = tails.iter().filter(|(_, it)| it.has_open_transaction || !it.is_final);
+        let what = "replication, or for open transactions to end";
+        let ends = tails.iter().map(|(key, it)| (key.clone(), it.end)).collect_map();
+        Ok(none_of(what, moving.map(|it| shown(it.0))).map(|()| ends))
+    })?;
+    refuse_diverged(&ends, &detached)?;
     attach((old, new), new_id, &detached)?;
-    let names = Vec::from_iter(topics.names().into_iter().map(str::to_owned));
-    handover.run(&sides, &names, Options::default())
+    let executor = Executor::new((pair, &sides), &plan.names, flags, &STEPS)?;
+    // The producer IDs of the old cluster in these logs belong to its own producers.
+    handover::run(Plan { is_return: true, checks_producer_ids: false, ..plan }, executor, &sides)
 }
 
 fn refuse_diverged(old_ends: &PartitionOffsets, topics: &Topics) -> Outcome {

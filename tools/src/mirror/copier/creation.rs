@@ -3,14 +3,18 @@
 use std::collections::BTreeMap;
 
 use millrace_engine::types::{LeaderEpoch, lean::LeanCollect};
-use millrace_net::client::{
-    admin::{Admin, MirrorChange, MirrorSource, MirrorState},
-    cluster::TopicInfo,
-    error::{ClientError, Result},
+use millrace_net::{
+    client::{
+        admin::{Admin, MirrorChange, MirrorSource, MirrorState},
+        cluster::TopicInfo,
+        error::{ClientError, Result},
+    },
+    wire::ErrorCode,
 };
 
 use crate::mirror::{
     inventory::{Inventory, TopicStatus},
+    replicas,
     selection::Selection,
     sync::topic_settings,
 };
@@ -57,15 +61,40 @@ impl Creation<'_> {
     }
 
     fn create(&mut self, topics: &[&TopicInfo]) -> Result<()> {
+        let default = replicas::default_factor(self.target, self.inventory.target());
+        let mut most = self.inventory.target().brokers.len();
+        loop {
+            match self.create_with(topics, (default, most)) {
+                // A drained broker is listed, but takes no replicas.
+                Err(error)
+                    if error.code() == ErrorCode::InvalidReplicationFactor
+                        && self.replication_factor.is_none()
+                        && most > default =>
+                {
+                    most -= 1;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Gives each topic its replicas on the source, up to `most`, unless the `default` is higher.
+    fn create_with(
+        &mut self,
+        topics: &[&TopicInfo],
+        (default, most): (usize, usize),
+    ) -> Result<()> {
         let names = Vec::from_iter(topics.iter().map(|it| it.name.as_str()));
         let mut settings = topic_settings(self.source, &names).map_err(|it| it.during("source"))?;
         let changes = Vec::from_iter(topics.iter().filter_map(|topic| {
             let epochs = topic.partitions.iter().map(|it| it.leader_epoch);
+            let wanted = Some(replicas::count(topic).min(most)).filter(|it| *it > default);
+            let wanted = wanted.and_then(|it| i16::try_from(it).ok());
             let change = MirrorChange::Create {
                 source: MirrorSource::new(self.inventory.source_id()?, topic.topic_id),
                 source_epoch: LeaderEpoch(epochs.fold(-1, i32::max)),
                 partitions: self.inventory.source_partitions(&topic.name),
-                replication_factor: self.replication_factor.unwrap_or(-1),
+                replication_factor: self.replication_factor.or(wanted).unwrap_or(-1),
                 configs: settings.remove(&topic.name)?,
             };
             Some((topic.name.clone(), change))

@@ -11,6 +11,7 @@ mod partition;
 mod prefix_check;
 mod progress;
 mod router;
+mod standby;
 
 use std::{
     collections::BTreeMap,
@@ -50,12 +51,19 @@ pub struct Options {
     /// Most bytes per second to read from the source, such as 50MB [default: no limit]
     #[arg(long, value_name = "BYTES", value_parser = rate)]
     rate: Option<NonZeroUsize>,
-    /// Replicas of each topic that is created [default: the target's default.replication.factor]
+    /// Replicas of each topic that is created [default: as on the source, up to the number of
+    /// brokers, and at least the target's default.replication.factor]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// Check stopped partitions again, and continue those that pass
     #[arg(long)]
     retry_stopped: bool,
+}
+
+impl Options {
+    pub fn replication_factor(&self) -> Option<i16> {
+        self.replication_factor
+    }
 }
 
 fn rate(text: &str) -> Result<NonZeroUsize, String> {

@@ -18,6 +18,7 @@ use super::{
     context::{Context, Route},
     creation::Creation,
     lane::{Assignment, Lane},
+    standby,
 };
 use crate::{
     failure::{Failure, Outcome},
@@ -102,6 +103,14 @@ impl Router {
     /// Reads both clusters' metadata, creates what is missing, and updates the lanes.
     pub fn pass(&mut self, retries_stopped: bool) -> Outcome {
         let mut inventory = self.read_inventory()?;
+        let admins = (&mut self.source, &mut self.target);
+        match standby::attach_returned(admins, &inventory, &self.selection) {
+            Ok(false) => {}
+            Ok(true) => inventory = self.read_inventory()?,
+            Err(error) => {
+                self.context.retries.report("follow the topics that have returned", &error)
+            }
+        }
         let (source, target, replication_factor) =
             (&mut self.source, &mut self.target, self.replication_factor);
         let errors = Creation { source, target, inventory: &inventory, replication_factor }

@@ -5,19 +5,21 @@ use std::time::Duration;
 use millrace_net::client::admin::{MirrorChange, MirrorState, MirrorSupport};
 
 use super::{
+    executor::{Pair, note_cancellation},
     fence::Fence,
     forced::PROBE_MS,
-    handover::{self, Pair},
     topics::{RETURN, Topics, note_key},
 };
 use crate::{
     failure::{Failure, Outcome},
-    groups::now_ms,
     mirror::{
         dialog::say,
         selection::Selection,
         sides::Sides,
-        sync::{notes::Notes, settings::SIZE_LIMIT},
+        sync::{
+            notes::Notes,
+            settings::{COMPRESSION, SIZE_LIMIT},
+        },
     },
     output::confirm,
 };
@@ -33,10 +35,7 @@ pub fn run(pair: &mut Pair, copies: &Topics, moved: &Topics, timeout: Duration) 
     let (fence, mut notes) = (Fence::choose(&mut pair.source)?, pair.notes()?);
     // A running cut-over seals, reads these notes, and opens. So it either sees them, or cannot
     // open after the resumption, or has opened, which makes the resumption fail.
-    let cancelled = copies
-        .iter()
-        .map(|(_, it)| (note_key(handover::CANCELLED, it), Some(now_ms().to_string())));
-    notes.write(&mut pair.target, cancelled)?;
+    note_cancellation(&mut pair.target, &mut notes, copies)?;
     copies.change(&mut pair.target, &MirrorChange::Resume)?;
     fence.lift(&mut pair.source, &notes, copies, timeout)?;
     copies.show("Cancelled. These topics are writable where they were before");
@@ -51,7 +50,8 @@ pub fn without_target(sides: &Sides, selection: &Selection, is_confirmed: bool) 
     let mut source = sides.source.admin()?;
     if source.mirror_support()? != MirrorSupport::Ready {
         return Err(Failure::line(format!(
-            "only the target knows the original {SIZE_LIMIT}; set it with kafka-configs.sh"
+            "only the target knows the original {SIZE_LIMIT} and {COMPRESSION}; set them with \
+             kafka-configs.sh"
         )));
     }
     let fenced = Topics::describe(&mut source, |name, it| {

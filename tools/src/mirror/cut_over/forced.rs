@@ -1,26 +1,38 @@
 //! A cut-over without the source.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, UNIX_EPOCH},
 };
 
-use millrace_net::client::admin::{Admin, End, MirrorChange, MirrorState, PartitionOffsets};
+use millrace_engine::types::lean::LeanCollect;
+use millrace_net::client::admin::{
+    Admin, End, MirrorChange, MirrorEnd, MirrorState, PartitionOffsets,
+};
 
 use super::{
-    fence::final_ends,
-    handover::source_ends,
-    topics::{Topics, is_copy, note_key, shown},
+    executor::source_ends,
+    topics::{FORCED, Topics, is_copy, note_key},
 };
 use crate::{
     failure::{Failure, Outcome},
     mirror::{
-        check, checkpoints,
+        check,
+        checkpoints::{self, Key},
         dialog::{Steps, list, none_of, say, some_of, wait},
         inventory::other_cluster,
+        machine::{
+            groups::{Reconciled, Rules, reconcile},
+            shown,
+        },
         selection::Selection,
         sides::Sides,
-        sync::{cluster_id, notes::Notes, offsets},
+        sync::{
+            Scope, cluster_id,
+            groups::Survey,
+            notes::Notes,
+            offsets::{self, Depth, Known},
+        },
     },
 };
 
@@ -30,14 +42,16 @@ pub const STEPS: Steps = Steps(&[
     "open the copies for writing; the source is not fenced",
 ]);
 
-/// The note with a topic's ends from before its transactions were aborted.
-const FORCED: &str = "forced";
-
 /// How long the plan waits for a cluster that is said to be gone.
 pub const PROBE_MS: u64 = 3_000;
 
-/// Shows what would be lost. Returns the topics to open, unless all are open.
-pub fn plan(sides: &Sides, target: &mut Admin, selection: &Selection) -> Outcome<Option<Topics>> {
+/// Shows what would be lost. Returns the topics to open, unless all are open, and the source if it
+/// responds.
+pub fn plan(
+    sides: &Sides,
+    target: &mut Admin,
+    (selection, scope): (&Selection, &Scope),
+) -> Outcome<Option<(Topics, Option<Admin>)>> {
     let selected = Topics::describe(target, |name, _| selection.contains(name))?;
     let mirrored = selected.only(|_, it| it.mirror.state != MirrorState::Fenced);
     selected.only(|name, _| mirrored.get(name).is_none()).show(
@@ -54,7 +68,7 @@ pub fn plan(sides: &Sides, target: &mut Admin, selection: &Selection) -> Outcome
     if topics.is_empty() {
         return Ok(None);
     }
-    let theirs = probe(sides, selection, &mirrored, source_id(&topics)?)?;
+    let (mut source, theirs) = probe(sides, selection, &mirrored, source_id(&topics)?)?.unzip();
     topics.show(&format!("Open on {} without the source", sides.target));
     if theirs.is_some() {
         say("The source still responds. Stop its producers first, or leave out --force.");
@@ -65,7 +79,11 @@ pub fn plan(sides: &Sides, target: &mut Admin, selection: &Selection) -> Outcome
     }
     restore_first_ends(&Notes::read(target, source_id(&topics)?)?, &topics, &mut ends);
     show_losses(target, &ends, theirs.as_ref())?;
-    Ok(Some(topics))
+    if let Some(source) = &mut source {
+        list(lowered((source, target), (&topics, scope), &ends).1);
+    }
+    say(topics.streams_advice("New records may take the offsets of lost ones"));
+    Ok(Some((topics, source)))
 }
 
 /// If the source responds soon, checks its ID, names its topics without a copy, and returns its
@@ -75,7 +93,7 @@ fn probe(
     selection: &Selection,
     mirrored: &Topics,
     expected_id: &str,
-) -> Outcome<Option<PartitionOffsets>> {
+) -> Outcome<Option<(Admin, PartitionOffsets)>> {
     let Ok(mut source) = sides.source.with_timeout(PROBE_MS).quiet_admin() else { return Ok(None) };
     if let Some(found) = cluster_id(&mut source).ok().filter(|it| it != expected_id) {
         let advice = "or stop that cluster if it has replaced the source";
@@ -84,7 +102,59 @@ fn probe(
     let names = check::selected(&mut source, selection).unwrap_or_default();
     none_of("Never copied", names.iter().filter(|it| mirrored.get(it).is_none()))
         .unwrap_or_else(say);
-    Ok(source_ends(&mut source, &mirrored.only(|_, it| is_copy(it))).ok())
+    let ends = source_ends(&mut source, &mirrored.only(|_, it| is_copy(it)));
+    Ok(ends.ok().map(|ends| (source, ends)))
+}
+
+/// The changes for groups that were rewound or deleted on the source, and a line for each offset
+/// that will differ. No offset is raised, because the two logs may have other records.
+fn lowered(
+    (source, target): (&mut Admin, &mut Admin),
+    (topics, scope): (&Topics, &Scope),
+    ends: &PartitionOffsets,
+) -> (Reconciled, Vec<String>) {
+    let mut survey = || -> Outcome<Survey> {
+        let mut notes = Notes::read(target, source_id(topics)?)?;
+        let (mirrors, wanted) =
+            (target.describe_mirrors()?, (&topics.partitions(), scope.groups()));
+        Ok(Survey::take((source, target), (&mirrors, Some(&mut notes)), wanted, Depth::Offsets)?)
+    };
+    match survey() {
+        Ok(Survey { theirs, ours, partitions }) => {
+            let mut ends = ends.clone();
+            ends.retain(|key, _| partitions.contains(key));
+            let rules = Rules { only_lowers: true, ..Rules::default() };
+            let offsets = reconcile((&theirs, &ours), &ends, rules);
+            let differences = offsets.differences.iter().map(|it| it.1.clone());
+            let lines = differences.chain(offsets::doubts(&theirs, scope.groups())).collect();
+            (offsets, lines)
+        }
+        Err(failure) => {
+            (Reconciled::default(), vec![format!("cannot read the source's groups: {failure}")])
+        }
+    }
+}
+
+/// Moves each offset that is beyond `ends` back to the end, and restarts the retention of all.
+fn settle_offsets(target: &mut Admin, topics: &Topics, ends: &PartitionOffsets) -> Outcome {
+    let groups = offsets::survey(target, &topics.partitions(), &Known::new(), Depth::Offsets)?;
+    let rules = Rules { is_final: true, ..Rules::default() };
+    let Reconciled { edits, capped, .. } = reconcile((&groups, &groups), ends, rules);
+    for edit in edits {
+        match offsets::apply(target, &edit) {
+            Err(error) if edit.only_renews() => list([error.to_string()]),
+            result => result.map_err(|it| it.during("an offset is beyond the log end"))?,
+        }
+    }
+    list(capped);
+    Ok(())
+}
+
+/// The log ends, if every leader has stopped appending and its followers have caught up.
+fn final_ends(ends: &BTreeMap<Key, MirrorEnd>) -> Result<PartitionOffsets, String> {
+    let moving = ends.iter().filter(|(_, end)| !end.is_final()).map(|(key, _)| shown(key));
+    none_of("the last writes to be replicated", moving)?;
+    Ok(ends.iter().map(|(key, end)| (key.clone(), end.log_end)).collect_map())
 }
 
 fn show_losses(
@@ -125,7 +195,11 @@ fn show_losses(
 }
 
 /// Runs the steps.
-pub fn open(target: &mut Admin, topics: &Topics, timeout: Duration) -> Outcome {
+pub fn open(
+    (source, target): (Option<Admin>, &mut Admin),
+    (topics, scope): (&Topics, &Scope),
+    timeout: Duration,
+) -> Outcome {
     STEPS.start(1);
     topics.change(target, &MirrorChange::Seal)?;
     let partitions = topics.partitions();
@@ -158,7 +232,12 @@ pub fn open(target: &mut Admin, topics: &Topics, timeout: Duration) -> Outcome {
     })?;
 
     STEPS.start(3);
-    list(offsets::cap(target, &ends)?);
+    if let Some(mut source) = source {
+        for edit in lowered((&mut source, target), (topics, scope), &ends).0.edits {
+            list(offsets::apply(target, &edit).err().map(|it| it.to_string()));
+        }
+    }
+    settle_offsets(target, topics, &ends)?;
     topics.open(target, &ends)?;
     say("Done. Keep producers away from the source if it returns.");
     Ok(())

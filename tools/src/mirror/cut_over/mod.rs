@@ -3,29 +3,31 @@
 //! All state is in the two clusters, so the command can be repeated after a kill at any point.
 
 pub mod cancel;
+pub mod executor;
 pub mod fence;
-mod forced;
+pub mod forced;
 pub mod handover;
 pub mod topics;
 
 use std::time::Duration;
 
 use clap::Args;
-use millrace_net::client::admin::{Admin, End, MirrorState};
+use millrace_net::client::admin::{End, MirrorState};
 
 use self::{
+    executor::{Executor, Pair, source_ends},
     fence::Fence,
-    handover::{Handover, Pair},
     topics::{Topics, is_copy},
 };
 use super::{
-    check,
+    check::{self, Move},
     copier::Options,
     dialog::{none_of, say, some_of},
     inventory::MOVED_AWAY,
+    machine::cut_over::{Plan, STEPS, refuse_shared_ids},
     selection::{Selection, TopicFlags},
-    sides::SideFlags,
-    sync::is_from,
+    sides::{SideFlags, Sides},
+    sync::{Scope, is_from},
 };
 use crate::{
     failure::{Failure, Outcome},
@@ -39,6 +41,8 @@ pub struct MoveFlags {
     pub sides: SideFlags,
     #[command(flatten)]
     pub topics: TopicFlags,
+    #[command(flatten)]
+    pub scope: Scope,
     /// Do not ask for confirmation
     #[arg(long, short)]
     pub yes: bool,
@@ -77,19 +81,10 @@ impl CutOver {
     /// Runs the command.
     pub fn run(self) -> Outcome {
         let (sides, selection) = (self.flags.sides.sides()?, self.flags.topics.selection()?);
-        let timeout = self.flags.timeout();
         if self.force && self.flags.cancel {
             return cancel::without_target(&sides, &selection, self.flags.yes);
         } else if self.force {
-            let mut target = check::connect_target(&sides.target)?;
-            let Some(topics) = forced::plan(&sides, &mut target, &selection)? else {
-                return Ok(());
-            };
-            if !self.producers_restarted {
-                handover::refuse_shared_ids(&target.mirror_ends(&topics.partitions())?)?;
-            }
-            forced::STEPS.confirm(self.flags.yes)?;
-            return forced::open(&mut target, &topics, timeout);
+            return self.force(&sides, &selection);
         }
         let mut pair = Pair::connect(&sides, "if the source is gone for good, use --force")?;
         let id = pair.source_id.clone();
@@ -102,28 +97,42 @@ impl CutOver {
         let returned = moved.only(|_, it| it.mirror.state != MirrorState::Open);
         let moved = moved.only(|name, _| returned.get(name).is_none());
         if self.flags.cancel {
-            return cancel::run(&mut pair, &copies, &moved, timeout);
+            return cancel::run(&mut pair, &copies, &moved, self.flags.timeout());
         }
-        let names = to_move(&mut pair.source, &selection, &mirrored)?;
+        let listed = check::selected(&mut pair.source, &selection)?;
+        let names = to_move(&listed, &mirrored);
         moved.show("Already cut over");
         returned.show(&format!("Left out ({MOVED_AWAY})"));
         if names.is_empty() && moved.is_empty() {
             return Err(Failure::line("there is no topic to cut over"));
         } else if names.is_empty() {
             pair.refuse_late_records(&moved)?;
-            let theirs = check::selected(&mut pair.source, &selection)?;
-            let remaining = moved.only(|name, _| theirs.iter().any(|it| it == name));
+            let remaining = moved.only(|name, _| listed.iter().any(|it| it == name));
             return Fence::choose(&mut pair.source)?.check(&mut pair.source, &remaining);
         }
         say(format!("Cut over from {} to {}: {}", sides.source, sides.target, some_of(&names)));
-        let report = check::examine(&mut pair.source, &mut pair.target, &names)?;
+        let (scope, factor) = (&self.flags.scope, self.options.replication_factor());
+        let wanted = Move { selection: &selection, names: &names, scope, factor };
+        let report = check::examine(&mut pair.source, &mut pair.target, &wanted)?;
         report.refuse_problems()?;
         show_lag(&mut pair, &names, &copies)?;
-        Handover::confirm(pair, report, (self.flags.yes, timeout), !self.producers_restarted)?.run(
-            &sides,
-            &names,
-            self.options,
-        )
+        let plan = handover::confirm(&mut pair, names, &report, &self.flags)?;
+        let executor = Executor::new((pair, &sides), &plan.names, &self.flags, &STEPS)?;
+        let plan = Plan { checks_producer_ids: !self.producers_restarted, ..plan };
+        handover::run(plan, executor.copying(self.options, selection, listed), &sides)
+    }
+
+    fn force(&self, sides: &Sides, selection: &Selection) -> Outcome {
+        let (mut target, scope) = (check::connect_target(&sides.target)?, &self.flags.scope);
+        let Some((topics, source)) = forced::plan(sides, &mut target, (selection, scope))? else {
+            return Ok(());
+        };
+        if !self.producers_restarted {
+            let tails = Fence::State.tails(&mut target, &topics.partitions())?;
+            refuse_shared_ids(&tails).map_err(Failure::Line)?;
+        }
+        forced::STEPS.confirm(self.flags.yes)?;
+        forced::open((source, &mut target), (&topics, scope), self.flags.timeout())
     }
 }
 
@@ -133,7 +142,7 @@ fn show_lag(pair: &mut Pair, names: &[String], copies: &Topics) -> Outcome {
     none_of("Not copied yet, so step 1 copies all of", new).unwrap_or_else(say);
     if !copies.is_empty() {
         let ours = pair.target.partition_ends(&copies.partitions(), End::HighWatermark)?;
-        let theirs = handover::source_ends(&mut pair.source, copies)?;
+        let theirs = source_ends(&mut pair.source, copies)?;
         let lags =
             theirs.iter().map(|(key, end)| end.saturating_sub(*ours.get(key).unwrap_or(&0)).max(0));
         say(format!("Lag of the copies, in offsets: {}", lags.fold(0, i64::saturating_add)));
@@ -141,11 +150,9 @@ fn show_lag(pair: &mut Pair, names: &[String], copies: &Topics) -> Outcome {
     Ok(())
 }
 
-/// The selected topics of the source that have not been cut over.
-fn to_move(source: &mut Admin, selection: &Selection, mirrored: &Topics) -> Outcome<Vec<String>> {
-    let mut names = check::selected(source, selection)?;
-    let gone = mirrored.only(|name, it| is_copy(it) && !names.iter().any(|it| it == name));
+/// Those of the source's `listed` topics that have not been cut over.
+fn to_move(listed: &[String], mirrored: &Topics) -> Vec<String> {
+    let gone = mirrored.only(|name, it| is_copy(it) && !listed.iter().any(|it| it == name));
     gone.show("Left out, because the source no longer has them (--force opens them)");
-    names.retain(|name| mirrored.get(name).is_none_or(is_copy));
-    Ok(names)
+    listed.iter().filter(|name| mirrored.get(name).is_none_or(is_copy)).cloned().collect()
 }

@@ -4,14 +4,14 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use millrace_engine::types::{Offset, lean::LeanCollect};
 use millrace_net::client::{
-    admin::{Admin, MirrorChange, MirrorState, MirroredTopic, PartitionOffsets},
+    admin::{Admin, MirrorChange, MirrorState, MirroredTopic, Mirrors, PartitionOffsets},
     group::Partitions,
 };
 
 use crate::{
     failure::Outcome,
     mirror::{
-        dialog::{say, some_of},
+        dialog::{none_of, say, some_of},
         sync::partitions_of,
     },
 };
@@ -19,11 +19,21 @@ use crate::{
 /// The kind of note that says how far a return to Kafka has come.
 pub const RETURN: &str = "back";
 
+/// The kind of note with the time of a topic's last cancellation.
+pub const CANCELLED: &str = "cancelled";
+
+/// The kind of note with a topic's ends from before a forced cut-over aborted its transactions.
+pub const FORCED: &str = "forced";
+
 /// Topics by name, as their cluster has described them.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Topics(BTreeMap<String, MirroredTopic>);
 
 impl Topics {
+    pub fn of(mirrors: &Mirrors) -> Self {
+        Self(mirrors.topics.clone())
+    }
+
     /// Describes the mirrored topics that are `wanted`.
     pub fn describe(
         admin: &mut Admin,
@@ -58,6 +68,10 @@ impl Topics {
         self.iter().map(|(name, _)| name).collect()
     }
 
+    pub fn owned_names(&self) -> Vec<String> {
+        self.0.keys().cloned().collect()
+    }
+
     pub fn partitions(&self) -> Partitions {
         partitions_of(self.iter().map(|(name, topic)| (name, topic.partitions)))
     }
@@ -67,6 +81,16 @@ impl Topics {
         if !self.is_empty() {
             say(format!("{heading}: {}", some_of(self.names())));
         }
+    }
+
+    /// What to do about Kafka Streams if its saved offsets name other records, for this `reason`.
+    pub fn streams_advice(&self, reason: &str) -> String {
+        let changelogs = self.names().into_iter().filter(|it| it.ends_with("-changelog"));
+        let changelogs = none_of(" Changelogs", changelogs).err().unwrap_or_default();
+        format!(
+            "{reason}, so delete the state directory of every Kafka Streams instance before you \
+             start it. Otherwise its results can be wrong.{changelogs}"
+        )
     }
 
     /// The offset at which a partition was cut over. It is 0 for one that was added later.
@@ -101,11 +125,6 @@ impl Topics {
             MirrorChange::Open { ends: own.map(|(_, end)| Offset(*end)).collect() }
         })
     }
-}
-
-/// A partition as Kafka writes it.
-pub fn shown((topic, index): &(Arc<str>, i32)) -> String {
-    format!("{topic}-{index}")
 }
 
 /// The key of a note that is about this copy of a topic, and about no earlier one.

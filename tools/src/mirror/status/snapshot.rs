@@ -15,7 +15,7 @@ use crate::{
     mirror::{
         checkpoints::{self, Checkpoint, Key},
         cut_over::{
-            fence::Fence,
+            fence::{self, Fence},
             topics::{Topics, is_copy},
         },
         inventory::{Inventory, TopicStatus, require_support},
@@ -88,11 +88,11 @@ impl Snapshot {
             let copies =
                 Topics::describe(&mut target, |name, it| is_copy(it) && topics.contains_key(name))?;
             // A user who may not read the fence still gets the lag.
-            if let Ok(fenced) =
-                Fence::choose(&mut source).and_then(|it| it.fenced(&mut source, &copies))
-            {
-                facts.fenced.extend(fenced.names().into_iter().map(str::to_owned));
+            if let Ok(fenced) = Fence::choose(&mut source)?.fenced(&mut source, &copies) {
+                facts.fenced.extend(fenced.owned_names());
             }
+            facts.lifted = fence::lifted((&mut source, &mut target), &inventory, selection)
+                .unwrap_or_default();
             Ok(())
         });
         facts.has_source = read.is_ok();
@@ -141,6 +141,8 @@ struct Facts {
     late: BTreeMap<Key, String>,
     /// The topics that neither side accepts writes for.
     fenced: BTreeSet<String>,
+    /// The topics that both sides accept writes for.
+    lifted: BTreeSet<String>,
 }
 
 impl Facts {
@@ -170,6 +172,8 @@ impl Facts {
             let (copied_end, problem) =
                 (Some(cut_at.map_or(0, |it| it.0)), self.late.get(key).cloned());
             let source_end = if problem.is_some() { source_end } else { copied_end };
+            let problem =
+                problem.or(self.lifted.contains(&*key.0).then(|| fence::LIFTED.to_owned()));
             return Row { state, source_end, copied_end, skipped, problem, ..row };
         }
         let age = |time_ms: i64| (time_ms > 0).then(|| (now_ms() - time_ms).max(0));

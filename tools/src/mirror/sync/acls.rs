@@ -113,6 +113,17 @@ pub fn closed_topics(
     Ok(none_of("no ACL allows Write, so only the target's super.users can produce", closed).err())
 }
 
+/// Those `topics` that an ACL protects on the source, and none on the target.
+pub fn unprotected_topics(
+    (source, target): (&mut Admin, &mut Admin),
+    topics: &[&str],
+) -> Result<Vec<String>> {
+    let Some((ours, theirs)) = list(target)?.zip(list(source)?) else { return Ok(Vec::new()) };
+    let has_acl = |acls: &BTreeSet<Acl>, topic: &str| acls.iter().any(|it| applies_to(it, topic));
+    let open = topics.iter().filter(|it| has_acl(&theirs, it) && !has_acl(&ours, it));
+    Ok(open.map(|it| (*it).to_owned()).collect())
+}
+
 fn applies_to(acl: &Acl, topic: &str) -> bool {
     acl.kind == ResourceType::Topic
         && match acl.pattern {

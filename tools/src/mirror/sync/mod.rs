@@ -1,6 +1,7 @@
 //! Copies what belongs to the records: topic settings, ACLs, quotas and group offsets.
 
 mod acls;
+pub mod groups;
 pub mod notes;
 pub mod offsets;
 mod quotas;
@@ -8,8 +9,9 @@ pub mod settings;
 
 use std::collections::BTreeSet;
 
+use clap::Args;
 use millrace_net::client::{
-    admin::{Admin, End, MirrorState, MirroredTopic, Mirrors},
+    admin::{Admin, MirrorState, MirroredTopic, Mirrors},
     error::Result,
     group::Partitions,
 };
@@ -19,6 +21,34 @@ pub use settings::topic_settings;
 use super::warnings::warn;
 
 const KEPT: &str = "is kept although the source no longer has it, because clients have moved here";
+
+/// The flags that say what is copied beside the topics.
+#[derive(Clone, Debug, Args)]
+pub struct Scope {
+    /// Group to ask the source for although it does not list it; repeat it for several
+    #[arg(long, value_name = "ID")]
+    group: Vec<String>,
+    /// Do not read or copy ACLs
+    #[arg(long)]
+    skip_acls: bool,
+    /// Do not read or copy client quotas
+    #[arg(long)]
+    skip_quotas: bool,
+}
+
+impl Scope {
+    pub fn groups(&self) -> &[String] {
+        &self.group
+    }
+
+    pub fn has_acls(&self) -> bool {
+        !self.skip_acls
+    }
+
+    pub fn has_quotas(&self) -> bool {
+        !self.skip_quotas
+    }
+}
 
 /// How far ACLs and quotas may follow the source.
 #[derive(Debug)]
@@ -46,12 +76,19 @@ impl Policy {
 }
 
 /// Makes the periodic passes, and warns once about each thing that it does not copy.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Syncer {
+    scope: Scope,
+    /// The notes about the source with this cluster ID.
+    notes: Option<(String, Notes)>,
     warned: BTreeSet<String>,
 }
 
 impl Syncer {
+    pub fn new(scope: Scope) -> Self {
+        Self { scope, notes: None, warned: BTreeSet::new() }
+    }
+
     /// Makes one pass for those of `partitions` that are being copied. A part that fails does not
     /// keep the others from running.
     pub fn pass(
@@ -59,6 +96,25 @@ impl Syncer {
         source: &mut Admin,
         target: &mut Admin,
         partitions: &Partitions,
+    ) -> Result<()> {
+        self.copy((source, target), partitions, true)
+    }
+
+    /// As [`Syncer::pass`], without the groups.
+    pub fn copy_settings(
+        &mut self,
+        source: &mut Admin,
+        target: &mut Admin,
+        partitions: &Partitions,
+    ) -> Result<()> {
+        self.copy((source, target), partitions, false)
+    }
+
+    fn copy(
+        &mut self,
+        (source, target): (&mut Admin, &mut Admin),
+        partitions: &Partitions,
+        has_groups: bool,
     ) -> Result<()> {
         let (source_id, mirrors) = (cluster_id(source)?, target.describe_mirrors()?);
         let is_copying =
@@ -71,18 +127,23 @@ impl Syncer {
         let mut topics = Vec::from_iter(partitions.iter().map(|key| &*key.0));
         topics.dedup();
         let (policy, mut withheld) = (Policy::of(&mirrors, &source_id), Vec::new());
-        let results = [
+        let mut notes = match self.notes.take().filter(|it| it.0 == source_id) {
+            Some((_, mut notes)) => notes.refresh(target).map(|()| notes),
+            None => Notes::read(target, &source_id),
+        };
+        let mut results = vec![
             settings::copy(source, target, &topics),
-            copy_offsets(source, target, &partitions, &mut withheld),
-            Notes::read(target, &source_id).and_then(|mut notes| {
-                let acls = acls::Changes::find((source, target), &notes, &policy, &mut withheld)
-                    .and_then(|it| it.apply(target, &mut notes));
-                let quotas =
-                    quotas::Changes::find((source, target), &notes, &policy, &mut withheld)
-                        .and_then(|it| it.apply(target, &mut notes, &mut withheld));
-                acls.and(quotas)
-            }),
+            settings::copy_replication(source, target, &topics).map(|it| withheld.extend(it)),
         ];
+        if has_groups {
+            let (noted, wanted) =
+                ((&mirrors, notes.as_mut().ok()), (&partitions, self.scope.groups()));
+            results.push(groups::copy((source, target), noted, wanted, &mut withheld));
+        }
+        results.push(notes.and_then(|notes| {
+            let notes = &mut self.notes.insert((source_id, notes)).1;
+            copy_access((source, target), notes, (&self.scope, &policy), &mut withheld)
+        }));
         let withheld = BTreeSet::from_iter(withheld);
         withheld.difference(&self.warned).for_each(|line| warn(line));
         self.warned = withheld;
@@ -90,31 +151,47 @@ impl Syncer {
     }
 }
 
-fn copy_offsets(
-    source: &mut Admin,
-    target: &mut Admin,
-    partitions: &Partitions,
+fn copy_access(
+    (source, target): (&mut Admin, &mut Admin),
+    notes: &mut Notes,
+    (scope, policy): (&Scope, &Policy),
     withheld: &mut Vec<String>,
 ) -> Result<()> {
-    let groups = offsets::survey(source, partitions, false)?;
-    withheld.extend(offsets::unreadable(&groups).into_iter().map(|it| it.1));
-    let read = groups.values().flat_map(|it| it.offsets.keys().cloned()).collect();
-    let ends = target.partition_ends(&read, End::HighWatermark)?;
-    offsets::copy(&groups, target, &ends).map(drop)
+    let mut result = Ok(());
+    if scope.has_acls() {
+        result = acls::Changes::find((source, target), notes, policy, withheld)
+            .and_then(|it| it.apply(target, notes));
+    }
+    if scope.has_quotas() {
+        let quotas = quotas::Changes::find((source, target), notes, policy, withheld)
+            .and_then(|it| it.apply(target, notes, withheld));
+        result = result.and(quotas);
+    }
+    result
 }
 
 /// A line for each ACL and quota that a pass would not copy, and one for the `topics` that no
-/// client may use after the move. It changes nothing.
-pub fn withheld(source: &mut Admin, target: &mut Admin, topics: &[&str]) -> Result<Vec<String>> {
-    let (source_id, mut lines) = (cluster_id(source)?, Vec::new());
+/// client may use after the move. Then the topics that everyone could use. It changes nothing.
+pub fn withheld(
+    (source, target): (&mut Admin, &mut Admin),
+    scope: &Scope,
+    topics: &[&str],
+) -> Result<(Vec<String>, Vec<String>)> {
+    let (source_id, mut lines, mut unprotected) = (cluster_id(source)?, Vec::new(), Vec::new());
     let policy = Policy::of(&target.describe_mirrors()?, &source_id);
     let notes = Notes::read(target, &source_id)?;
-    acls::Changes::find((source, target), &notes, &policy, &mut lines)?;
-    if !policy.allows_everyone {
-        lines.extend(acls::closed_topics((source, target), topics)?);
+    if scope.has_acls() {
+        acls::Changes::find((source, target), &notes, &policy, &mut lines)?;
+        if policy.allows_everyone {
+            unprotected = acls::unprotected_topics((source, target), topics)?;
+        } else {
+            lines.extend(acls::closed_topics((source, target), topics)?);
+        }
     }
-    quotas::Changes::find((source, target), &notes, &policy, &mut lines)?;
-    Ok(lines)
+    if scope.has_quotas() {
+        quotas::Changes::find((source, target), &notes, &policy, &mut lines)?;
+    }
+    Ok((lines, unprotected))
 }
 
 /// The cluster's ID, which is empty if it has none.

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use millrace_engine::batch::{BatchBuilder, BatchOptions, NewRecord};
+use millrace_engine::{
+    batch::{BatchBuilder, BatchOptions, NewRecord},
+    types::TopicId,
+};
 use millrace_net::client::{
     admin::{Admin, NewTopic, OffsetSpec},
     config::IsolationLevel,
@@ -18,25 +21,36 @@ pub const TOPIC: &str = "__millrace_mirror";
 const NOTES_PER_BATCH: usize = 200;
 
 /// The notes about one source cluster.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Notes {
     /// The start of each record's key.
     prefix: String,
     values: BTreeMap<String, String>,
-    has_topic: bool,
+    /// The ID of the topic, if it exists, and the offset up to which it was read.
+    position: Option<(TopicId, i64)>,
 }
 
 impl Notes {
     /// Reads the notes about the cluster `source_id`.
     pub fn read(target: &mut Admin, source_id: &str) -> Result<Self> {
-        let (prefix, mut values) = (format!("{source_id} "), BTreeMap::new());
-        let failure =
-            target.metadata(Some(&[TOPIC]))?.topics.get(TOPIC).and_then(|it| it.failure());
-        if failure.is_some_and(|error| error.is_unknown_topic()) {
-            return Ok(Self { prefix, values, has_topic: false });
+        let prefix = format!("{source_id} ");
+        let mut notes = Self { prefix, values: BTreeMap::new(), position: None };
+        notes.refresh(target).map(|()| notes)
+    }
+
+    /// Reads what was written since the last read.
+    pub fn refresh(&mut self, target: &mut Admin) -> Result<()> {
+        let described = target.fresh_metadata(Some(&[TOPIC]))?.topics.remove(TOPIC);
+        if described.as_ref().and_then(|it| it.failure()).is_some_and(|it| it.is_unknown_topic()) {
+            // A broker may not know the topic yet that this process has created.
+            self.position = None;
+            return Ok(());
         }
+        let id = described.map_or(TopicId::NONE, |it| it.topic_id);
         let end = target.list_offset(TOPIC, 0, OffsetSpec::Latest)?.offset;
-        let start = target.list_offset(TOPIC, 0, OffsetSpec::Earliest)?.offset;
+        let read = self.position.filter(|it| it.0 == id && it.1 <= end).map_or(0, |it| it.1);
+        let start = target.list_offset(TOPIC, 0, OffsetSpec::Earliest)?.offset.max(read);
+        let Self { prefix, values, .. } = self;
         let (topic, level) = (Arc::from(TOPIC), IsolationLevel::ReadUncommitted);
         target.read_records((&topic, 0), start..end, level, |_, record| {
             let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
@@ -48,7 +62,8 @@ impl Notes {
             }
             Ok(())
         })?;
-        Ok(Self { prefix, values, has_topic: true })
+        self.position = Some((id, end));
+        Ok(())
     }
 
     /// The note with this key.
@@ -64,9 +79,9 @@ impl Notes {
     ) -> Result<()> {
         let changed = notes.into_iter().filter(|(key, value)| self.get(key) != value.as_deref());
         for chunk in Vec::from_iter(changed).chunks(NOTES_PER_BATCH) {
-            if !self.has_topic {
+            if self.position.is_none() {
                 create_topic(target)?;
-                self.has_topic = true;
+                self.position = Some((TopicId::NONE, 0));
             }
             target.produce_batch((TOPIC, 0), &self.encode(chunk)?)?;
             for (key, value) in chunk.iter().cloned() {

@@ -1,185 +1,254 @@
-//! Copies the committed offsets of consumer groups.
+//! Reads and writes the offsets of groups. `machine::groups` decides what to write.
+//!
+//! Each offset that the mirror writes on the target has a note, which tells it from those of the
+//! target's own clients.
 
-use std::{
-    collections::BTreeMap,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::collections::BTreeMap;
 
 use millrace_engine::types::lean::LeanCollect;
-use millrace_net::client::{
-    admin::{Admin, PartitionOffsets, SurveyedGroup},
-    error::{ClientError, Result},
-    group::{Committed, Offsets, Partitions},
+use millrace_net::{
+    client::{
+        admin::{Admin, GroupKind, Mirrors, SurveyedGroup},
+        error::Result,
+        group::{Committed, Offsets, Partitions},
+    },
+    wire::ErrorCode,
 };
-use millrace_net::wire::ErrorCode;
 
-use super::notes;
-use crate::mirror::planted;
+use super::notes::{self, Notes};
+use crate::mirror::{
+    checkpoints::{Key, copy_name},
+    machine::groups::{Edit, Group, Groups},
+};
 
-/// After this time a group is read again before a commit, so as not to undo another mirror's.
-pub const FRESH: Duration = Duration::from_millis(200);
+/// The groups to ask for by name if no broker lists them. No broker lists a group while its
+/// coordinator moves, and some products list only groups with members.
+pub type Known = BTreeMap<String, GroupKind>;
 
-/// Lines about groups, each with the group's ID.
-pub type Differences = Vec<(String, String)>;
+/// How much a survey finds out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Depth {
+    Offsets,
+    /// Also which groups read the partitions, or have a transaction with their offsets.
+    Readers,
+}
 
-/// Groups by ID.
-pub type Groups = BTreeMap<String, SurveyedGroup>;
+/// The groups with these names, and those of `groups` that have offsets.
+pub fn known(named: &[String], groups: &Groups) -> Known {
+    let named = named.iter().map(|id| (id.clone(), GroupKind::Consumer));
+    let seen = groups.iter().filter(|it| !it.1.offsets.is_empty());
+    named.chain(seen.map(|(id, it)| (id.clone(), it.kind))).collect_map()
+}
 
 /// The users' groups, with their offsets in `partitions` only.
-pub fn survey(admin: &mut Admin, partitions: &Partitions, is_stable: bool) -> Result<Groups> {
-    let mut groups = admin.survey_groups(is_stable)?;
-    groups.retain(|id, _| !id.starts_with(notes::TOPIC));
-    for group in groups.values_mut() {
-        group.offsets.retain(|key, _| partitions.contains(key));
-        group.pending.retain(|key| partitions.contains(key));
+pub fn survey(
+    admin: &mut Admin,
+    partitions: &Partitions,
+    known: &Known,
+    depth: Depth,
+) -> Result<Groups> {
+    let (mut groups, is_stable) = (Groups::new(), depth == Depth::Readers);
+    for listing in admin.list_groups()? {
+        let mut group = Group::new(listing.kind());
+        group.has_members = !matches!(listing.state.as_str(), "Empty" | "Dead");
+        // A share group has a protocol type from the start.
+        group.had_members = !listing.protocol_type.is_empty() && !group.is_share();
+        groups.insert(listing.group_id, group);
     }
+    for (id, kind) in known {
+        let unlisted = Group { is_listed: false, has_members: is_stable, ..Group::new(*kind) };
+        groups.entry(id.clone()).or_insert(unlisted);
+    }
+    groups.retain(|id, _| !id.starts_with(notes::TOPIC));
+    // Members are read first, so that the offsets include the last commit of one that has left.
+    let mut members = BTreeMap::new();
+    for (id, group) in groups.iter_mut().filter(|it| it.1.has_members && is_stable) {
+        let found = find_members(admin, (id, group.kind), partitions)?;
+        group.has_members = found != Members::None;
+        members.insert(id.clone(), found);
+    }
+    let mut surveyed = admin.survey_groups(is_stable)?;
+    for (id, group) in &mut groups {
+        let found = match surveyed.remove(id) {
+            Some(found) => Ok(found),
+            None => admin.survey_group(id, group.kind, is_stable),
+        };
+        add_offsets(group, found, partitions)?;
+        group.is_reading = match members.get(id) {
+            Some(Members::Assigned) => true,
+            Some(Members::Unsettled) => !group.offsets.is_empty(),
+            _ => false,
+        };
+    }
+    groups.retain(|_, it| {
+        it.is_listed
+            || it.has_members
+            || it.is_pending
+            || it.error.is_some()
+            || !it.offsets.is_empty()
+    });
     Ok(groups)
 }
 
-/// A line for each group whose offsets could not be read.
-pub fn unreadable(groups: &Groups) -> Differences {
-    let failed = groups.iter().filter_map(|(id, group)| Some((id, group.error.as_ref()?)));
-    failed
-        .map(|(id, error)| {
-            (id.clone(), format!("the offsets of group {id} are not copied: {error}"))
-        })
-        .collect()
-}
-
-/// The IDs of those `groups` that have members which read one of `partitions`.
-pub fn active(admin: &mut Admin, groups: &Groups, partitions: &Partitions) -> Result<Vec<String>> {
-    let mut active = Vec::new();
-    for (id, group) in groups.iter().filter(|(_, it)| !it.is_empty && it.error.is_none()) {
-        let has_offsets = !group.offsets.is_empty();
-        let is_active = match admin.describe_group(id) {
-            Ok(it) if it.members.is_empty() => false,
-            Ok(it) => {
-                let is_assigned =
-                    it.members.iter().any(|it| !it.partitions.is_disjoint(partitions));
-                is_assigned
-                    || has_offsets && (it.state != "Stable" || it.protocol_type != "consumer")
-            }
-            Err(error) if error.is_retriable() => return Err(error),
-            // It is of a type whose members this client cannot read.
-            Err(_) => has_offsets,
-        };
-        active.extend(is_active.then(|| id.clone()));
+fn add_offsets(
+    group: &mut Group,
+    found: Result<SurveyedGroup>,
+    partitions: &Partitions,
+) -> Result<()> {
+    match found {
+        Ok(found) => {
+            group.is_pending = !found.pending.is_disjoint(partitions);
+            group.error = found.error.map(|it| it.to_string());
+            group.offsets = found.offsets;
+            group.offsets.retain(|key, it| partitions.contains(key) && it.offset >= 0);
+        }
+        Err(error) if error.is_retriable() => return Err(error),
+        Err(error) if error.is_unsupported_api() && group.is_share() => {
+            group.error = Some("the other cluster has no share groups".to_owned());
+        }
+        Err(error) => group.error = Some(error.to_string()),
     }
-    Ok(active)
+    Ok(())
 }
 
-/// Raises the target's offsets to those of `theirs`, at most to `ends`. Returns a line for each
-/// offset that still differs. A group that fails does not hold up the others.
-pub fn copy(theirs: &Groups, target: &mut Admin, ends: &PartitionOffsets) -> Result<Differences> {
-    let surveyed_at = Instant::now();
-    let ours = survey(target, &ends.keys().cloned().collect(), false)?;
-    let (mut differences, mut failure) = (unreadable(theirs), None);
-    for (id, group) in theirs {
-        let mut current = ours.get(id).map(|it| it.offsets.clone()).unwrap_or_default();
-        if surveyed_at.elapsed() > FRESH && !raised(&group.offsets, &current, ends).is_empty() {
-            current = target.group_offsets(id).unwrap_or(current);
-        }
-        let mut raised = raised(&group.offsets, &current, ends);
-        let mut has_members = ours.get(id).is_some_and(|it| !it.is_empty);
-        if !has_members {
-            match commit(target, id, &raised) {
-                Ok(()) => current.append(&mut raised),
-                Err(error) if error.code() == ErrorCode::UnknownMemberId => has_members = true,
-                Err(error) if error.is_retriable() => return Err(error),
-                Err(error) => failure = Some(error),
-            }
-        }
-        for (key, it) in &group.offsets {
-            let here = current.get(key).map(|it| it.offset);
-            if here != ends.get(key).map(|end| capped(it.offset, *end)) {
-                differences.push(difference(id, key, (it.offset, here), has_members));
-            }
-        }
-    }
-    failure.map_or(Ok(differences), Err)
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Members {
+    None,
+    /// They read other topics.
+    Elsewhere,
+    /// Their assignment is changing, or this client cannot read it.
+    Unsettled,
+    Assigned,
 }
 
-/// The offsets in `topics` that a copy will not make equal. `topics` is sorted.
-pub fn conflicts(source: &mut Admin, target: &mut Admin, topics: &[&str]) -> Result<Differences> {
-    // In this order, a running mirror cannot make the target seem ahead.
-    let (ours, mut theirs) = (target.survey_groups(false)?, source.survey_groups(false)?);
-    theirs.retain(|id, _| !id.starts_with(notes::TOPIC));
-    let mut conflicts = unreadable(&theirs);
-    for (id, group) in &theirs {
-        let Some(ours) = ours.get(id) else { continue };
-        for (key, it) in
-            group.offsets.iter().filter(|(key, _)| topics.binary_search(&&*key.0).is_ok())
-        {
-            let here = ours.offsets.get(key).map(|it| it.offset);
-            if here > Some(it.offset) || !ours.is_empty {
-                conflicts.push(difference(id, key, (it.offset, here), !ours.is_empty));
-            }
+fn find_members(
+    admin: &mut Admin,
+    (id, kind): (&str, GroupKind),
+    partitions: &Partitions,
+) -> Result<Members> {
+    let group = match admin.group_details(id, Some(kind)) {
+        Ok(details) => details.group,
+        Err(error) if error.is_retriable() => return Err(error),
+        Err(error) if error.is_unknown_group() || error.is_unsupported_api() => {
+            return Ok(Members::None);
         }
-    }
-    Ok(conflicts)
+        Err(error) if error.code() == ErrorCode::UnsupportedVersion => return Ok(Members::None),
+        Err(_) => return Ok(Members::Unsettled),
+    };
+    let is_settled = group.state == "Stable" && group.protocol_type == kind.name();
+    let mut assignments = group.members.iter().map(|it| &it.partitions);
+    Ok(match () {
+        () if group.members.is_empty() => Members::None,
+        () if assignments.clone().any(|it| !it.is_disjoint(partitions)) => Members::Assigned,
+        // A member of a share group may wait for its first assignment while the group is stable.
+        () if kind == GroupKind::Share && assignments.any(Partitions::is_empty) => {
+            Members::Unsettled
+        }
+        () if is_settled => Members::Elsewhere,
+        () => Members::Unsettled,
+    })
 }
 
-fn difference(
-    id: &str,
-    (topic, index): &(Arc<str>, i32),
-    (theirs, ours): (i64, Option<i64>),
-    has_members: bool,
-) -> (String, String) {
-    let ours = ours.map_or("no offset".to_owned(), |it| it.to_string());
-    let why = if has_members { "it has members there" } else { "offsets are never lowered" };
-    let line =
-        format!("group {id}, {topic}-{index}: {theirs} on the source, {ours} on the target; {why}");
-    (id.to_owned(), line)
-}
-
-fn raised(theirs: &Offsets, ours: &Offsets, ends: &PartitionOffsets) -> Offsets {
-    let raised = theirs.iter().filter_map(|(key, it)| {
-        let offset = capped(it.offset, *ends.get(key)?);
-        let is_news = ours.get(key).is_none_or(|ours| {
-            ours.offset < offset || ours.offset == offset && ours.metadata != it.metadata
-        });
-        is_news.then(|| (key.clone(), moved(it, offset)))
+/// A line for each sign that the source's list of groups is incomplete.
+pub fn doubts(groups: &Groups, named: &[String]) -> Vec<String> {
+    let has_offsets = |id: &String| groups.get(id).is_some_and(|it| !it.offsets.is_empty());
+    let hidden =
+        groups.iter().find(|(id, it)| !it.is_listed && has_offsets(id) && !named.contains(id));
+    let hidden = hidden.map(|(id, _)| {
+        format!(
+            "the source has offsets of group {id}, but did not list it; if it lists only groups \
+             with members, name the others with --group"
+        )
     });
-    raised.collect_map()
+    let empty = named.iter().filter(|id| !has_offsets(id)).map(|id| {
+        format!("--group {id}: the source shows no offsets of this group in the selected topics")
+    });
+    hidden.into_iter().chain(empty).collect()
 }
 
-/// Moves each offset of the target that is beyond `ends` back to the end, because its group would
-/// skip the first new records. Returns a line for each.
-pub fn cap(target: &mut Admin, ends: &PartitionOffsets) -> Result<Vec<String>> {
-    let mut lines = Vec::new();
-    for (id, group) in survey(target, &ends.keys().cloned().collect(), false)? {
-        let mut lowered = Offsets::new();
-        for (key @ (topic, index), it) in &group.offsets {
-            let (old, new) = (it.offset, capped(it.offset, ends[key]));
-            if new < old {
-                lines.push(format!(
-                    "group {id}, {topic}-{index}: moved from {old} to the end, {new}"
-                ));
-                lowered.insert(key.clone(), moved(it, new));
-            }
-        }
-        commit(target, &id, &lowered).map_err(|it| it.during("an offset is beyond the log end"))?;
+fn note_key(mirrors: &Mirrors, id: &str, (topic, index): &Key) -> Option<String> {
+    Some(format!("offset {} {index} {id}", copy_name(mirrors.topics.get(&**topic)?)))
+}
+
+/// Marks the offsets that the mirror has written. The notes must be newer than `groups`.
+pub fn mark_copied(groups: &mut Groups, notes: &Notes, mirrors: &Mirrors) {
+    for (id, group) in groups {
+        let copied = group.offsets.iter().filter(|(key, it)| {
+            let note = note_key(mirrors, id, key).and_then(|key| notes.get(&key));
+            let is_noted = |note: &str| note.split(' ').any(|word| word.parse() == Ok(it.offset));
+            it.leader_epoch < 0 && note.is_some_and(is_noted)
+        });
+        group.copied = copied.map(|it| it.0.clone()).collect();
     }
-    Ok(lines)
 }
 
-fn capped(offset: i64, end: i64) -> i64 {
-    if planted::is_planted("offsets-beyond-end") { offset } else { offset.min(end) }
+/// Notes the offsets that `edits` will write.
+pub fn claim(
+    target: &mut Admin,
+    notes: &mut Notes,
+    mirrors: &Mirrors,
+    edits: &[Edit],
+) -> Result<()> {
+    let claims = edits.iter().flat_map(|edit| {
+        edit.claims.iter().filter_map(|(key, [old, new])| {
+            Some((note_key(mirrors, &edit.id, key)?, Some(format!("{old} {new}"))))
+        })
+    });
+    notes.write(target, claims)
 }
 
-/// A commit for the other cluster, whose leader epochs are different.
-pub fn moved(original: &Committed, offset: i64) -> Committed {
-    Committed { metadata: original.metadata.clone(), ..Committed::at(offset) }
-}
-
-/// Commits `offsets` for a group without members. Fails if any of them is rejected.
-pub fn commit(admin: &mut Admin, id: &str, offsets: &Offsets) -> Result<()> {
-    if offsets.is_empty() {
+/// Applies `edit` to a group without members. Fails if any part of it is rejected.
+pub fn apply(admin: &mut Admin, edit: &Edit) -> Result<()> {
+    commit(admin, edit, &edit.commits)?;
+    if edit.deletions.is_empty() {
         return Ok(());
     }
-    let failed = admin.alter_group_offsets(id, offsets)?.into_iter().next();
-    failed.map_or(Ok(()), |((topic, index), error): (_, ClientError)| {
+    let refused = if edit.kind == GroupKind::Share {
+        let topics = Vec::from_iter(edit.deletions.iter().map(|it| &*it.0).collect_set());
+        admin.delete_share_offsets(&edit.id, &topics).map(|it| it.into_values().next())
+    } else {
+        admin.delete_group_offsets(&edit.id, &edit.deletions).map(|it| it.into_values().next())
+    };
+    match refused.and_then(|it| it.map_or(Ok(()), Err)) {
+        Err(error) if error.is_unknown_group() => Ok(()),
+        // Clients take -1 for no offset, and a commit does not need the permission Delete.
+        Err(error) if error.is_authorization_failure() && edit.kind != GroupKind::Share => {
+            let none = edit.deletions.iter().map(|key| (key.clone(), Committed::at(-1)));
+            commit(admin, edit, &none.collect_map())
+        }
+        result => {
+            result.map_err(|it| it.during("cannot delete offsets that the source has deleted"))
+        }
+    }
+}
+
+/// As [`apply`], but a group that has got members is left alone.
+pub fn apply_unless_joined(admin: &mut Admin, edit: &Edit) -> Result<()> {
+    use ErrorCode::{GroupSubscribedToTopic, NonEmptyGroup, UnknownMemberId};
+    match apply(admin, edit) {
+        Err(it)
+            if matches!(it.code(), GroupSubscribedToTopic | NonEmptyGroup | UnknownMemberId) =>
+        {
+            Ok(())
+        }
+        result => result,
+    }
+}
+
+/// Whether the offsets that `edit` changes are still those that it was planned for.
+pub fn is_current(admin: &mut Admin, edit: &Edit) -> Result<bool> {
+    let found = admin.survey_group(&edit.id, edit.kind, false)?.offsets;
+    let mut keys = edit.commits.keys().chain(&edit.deletions);
+    Ok(keys.all(|key| found.get(key).filter(|it| it.offset >= 0) == edit.before.get(key)))
+}
+
+fn commit(admin: &mut Admin, Edit { id, kind, .. }: &Edit, offsets: &Offsets) -> Result<()> {
+    let mut failed = match kind {
+        _ if offsets.is_empty() => return Ok(()),
+        GroupKind::Share => admin.alter_share_offsets(id, offsets)?,
+        _ => admin.alter_group_offsets(id, offsets)?,
+    };
+    failed.pop_first().map_or(Ok(()), |((topic, index), error)| {
         Err(error.during(&format!("cannot commit {topic}-{index} for group {id}")))
     })
 }

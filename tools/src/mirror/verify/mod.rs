@@ -11,6 +11,7 @@ use std::{
 };
 
 use clap::Args;
+use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::{
     admin::{Admin, End},
     group::Partitions,
@@ -67,7 +68,10 @@ impl Verify {
         let cut_at = report.match_partitions(&inventory, &selection);
         let copying =
             Partitions::from_iter(cut_at.iter().filter(|it| it.1.is_none()).map(|it| it.0.clone()));
-        let goals = source.partition_ends(&copying, End::HighWatermark)?;
+        let starts = source.partition_ends(&copying, End::Start)?;
+        let ends = source.partition_ends(&copying, End::HighWatermark)?;
+        let goals =
+            ends.into_iter().map(|(key, end)| (key.clone(), starts[&key]..end)).collect_map();
         let mut awaited = goals.clone();
         let checkpoints = checkpoints::read(&mut target, inventory.mirrors())?;
         awaited.retain(|key, _| checkpoints.get(key).is_none_or(|it| it.stop.is_none()));
@@ -94,13 +98,14 @@ impl Verify {
         }
     }
 
-    /// Returns whether the target has reached `goals` in time.
-    fn wait_for(&self, target: &mut Admin, mut goals: BTreeMap<Key, i64>) -> Outcome<bool> {
+    /// Returns whether the target has reached the starts and ends of `goals` in time.
+    fn wait_for(&self, target: &mut Admin, mut goals: BTreeMap<Key, Range<i64>>) -> Outcome<bool> {
         let began = Instant::now();
         loop {
-            let ends =
-                target.partition_ends(&goals.keys().cloned().collect(), End::HighWatermark)?;
-            goals.retain(|key, goal| ends.get(key) < Some(&*goal));
+            let partitions = goals.keys().cloned().collect();
+            let starts = target.partition_ends(&partitions, End::Start)?;
+            let ends = target.partition_ends(&partitions, End::HighWatermark)?;
+            goals.retain(|key, goal| starts[key] < goal.start || ends[key] < goal.end);
             if goals.is_empty() || began.elapsed() >= Duration::from_millis(self.wait) {
                 return Ok(goals.is_empty());
             }
@@ -142,7 +147,7 @@ impl Report {
         &mut self,
         (source, target): (&mut Admin, &mut Admin),
         cut_at: &BTreeMap<Key, Option<i64>>,
-        goals: &BTreeMap<Key, i64>,
+        goals: &BTreeMap<Key, Range<i64>>,
     ) -> Outcome {
         let partitions = cut_at.keys().cloned().collect();
         // The target is read first, so that its offsets are not above the source's under load.
@@ -153,7 +158,16 @@ impl Report {
         for (key, cut_at) in cut_at {
             let (start, end) = (starts[key], cut_at.unwrap_or(i64::MAX).min(ends[key]));
             let (source_start, source_end) = (source_starts[key], source_ends[key]);
-            let goal = cut_at.or(goals.get(key).copied()).unwrap_or(0);
+            let goal = cut_at.or(goals.get(key).map(|it| it.end)).unwrap_or(0);
+            if let Some(deleted) =
+                goals.get(key).map(|it| it.start.min(end)).filter(|it| *it > start)
+            {
+                let text = format!(
+                    "the target still has offsets {start} to {}, which the source has deleted",
+                    deleted - 1
+                );
+                self.differences.insert(key.clone(), text);
+            }
             let lacking = [
                 ("source", source_end..end),
                 ("target", end..goal),
