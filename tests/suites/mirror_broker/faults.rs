@@ -71,14 +71,16 @@ fn a_batch_that_met_too_few_replicas_is_not_overtaken_at_the_cut_over() {
 #[test]
 fn a_refused_batch_is_not_overtaken_although_many_producers_wait() {
     let (_broker, target) = Target::start(options(&[]), &[]);
+    // An empty log would itself refuse a new producer that does not start at 0.
+    target.append(&[plain(0, "copied")]);
     for producer in 1..=1_001 {
         assert_eq!(target.produce((producer, 0)), Err(ErrorCode::NotEnoughReplicas));
     }
-    target.open(0);
+    target.open(1);
     let is_final = |it: &Result<i64, ErrorCode>| *it != Err(ErrorCode::NotEnoughReplicas);
     let result = eventually("it opens", || Some(target.produce((1, 1))).filter(is_final));
     assert_eq!(result, Err(ErrorCode::OutOfOrderSequenceNumber));
-    assert_eq!([0, 1].map(|it| target.produce((1, it))), [Ok(0), Ok(1)]);
+    assert_eq!([0, 1].map(|it| target.produce((1, it))), [Ok(1), Ok(2)]);
 }
 
 #[test]

@@ -17,7 +17,7 @@ pub fn impatient(broker: &Broker) -> String {
 }
 
 #[test]
-fn force_aborts_open_transactions_and_there_is_no_way_back() {
+fn force_aborts_open_transactions_and_the_way_back_is_a_new_copy() {
     let (sides, brokers) = Sides::start();
     let _open = sides.old.begin("shop", "d e");
     sides.done("run --exit-at-end");
@@ -32,6 +32,12 @@ fn force_aborts_open_transactions_and_there_is_no_way_back() {
     assert_has(&sides.exits(1, "back --yes"), &["orders-0", "ends at 6", "cut over at 5"]);
     assert_has(&sides.exits(1, "cut-over --yes"), &["orders-0", "offsets 5 to 5"]);
     assert_eq!(sides.new.state(), Some(MirrorState::Open));
+
+    sides.old.tool("topics delete --topic orders", "");
+    Sides { old: Side(sides.new.0.clone()), new: Side(sides.old.0.clone()) }.done("cut-over --yes");
+    sides.old.produce("g");
+    sides.done("run --exit-at-end");
+    assert_eq!(sides.new.values(), "a b c f g", "it is a standby again");
 }
 
 /// Whether groups that were ahead of the copy will read the first record after a forced cut-over.

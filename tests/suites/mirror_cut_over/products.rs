@@ -33,10 +33,8 @@ fn a_copy_gets_the_replicas_of_its_source_and_can_be_reassigned() {
     assert!(!sides.done("run --exit-at-end").contains("fewer replicas"));
     let replicas = cluster.wait_for(TOPIC, "it exists", |_| true).replicas;
     assert_eq!(replicas.len(), 2);
-    eventually("the minimum is copied", || {
-        (sides.new.setting(TOPIC, "min.insync.replicas").0 == "2").then_some(())
-    });
 
+    sides.done("run --exit-at-end");
     vendor.rules().followers = 3;
     sides.old.create("wide", 1, &[]);
     let warnings = ["4 on the source and 2 on the target: orders", "and 3 on the target: wide"];
@@ -48,6 +46,9 @@ fn a_copy_gets_the_replicas_of_its_source_and_can_be_reassigned() {
     cluster.wait_for(TOPIC, "it has moved", |it| it.replicas == moved);
     warnings.iter().for_each(|it| run.wait_for(it));
     assert_has(&sides.done("cut-over --yes"), &warnings);
+    eventually("the minimum is copied", || {
+        (sides.new.setting(TOPIC, "min.insync.replicas").0 == "2").then_some(())
+    });
     assert_eq!(sides.new.values(), "a b c d");
     assert_eq!(partitions_at(cluster.brokers()[0], "wide")[0].replicas.len(), 3);
 }

@@ -95,6 +95,8 @@ impl<F: Fn(&str, &Path) -> Command> Counter<F> {
             self.input = self.input.write(bootstrap, |number| number < self.count);
             let records = eventually("the input is counted", || {
                 assert!(job.is_running(), "the job gave up");
+                // Each read starts a consumer, which would take the CPU from the job.
+                thread::sleep(Duration::from_millis(500));
                 Some(read_topic(bootstrap, "counts", Isolation::Committed))
                     .filter(|it| i64::try_from(it.len()).is_ok_and(|it| it >= self.count))
             });

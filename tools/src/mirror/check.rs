@@ -53,6 +53,11 @@ use crate::{
 
 const SHORT_RETENTION_MS: i64 = 3_600_000;
 
+/// The limit of one metadata change, and about what opening a topic and a partition take of it.
+const CHANGE_BYTES_MAX: i64 = 1 << 20;
+const TOPIC_BYTES: i64 = 140;
+const PARTITION_BYTES: i64 = 20;
+
 /// Show what cannot be moved and which permissions are missing, without changing anything
 #[derive(Debug, Args)]
 pub struct Check {
@@ -338,6 +343,13 @@ impl Report {
             names,
             wanted.factor,
         ));
+        let bytes =
+            |name| TOPIC_BYTES + PARTITION_BYTES * i64::from(inventory.source_partitions(name));
+        if names.iter().copied().map(bytes).sum::<i64>() > CHANGE_BYTES_MAX {
+            let line = "the target may refuse to open so many topics and partitions at once; move \
+                        them in several sets";
+            self.warnings.push(line.to_owned());
+        }
         let all = wanted.selection.with_vendors();
         let vendors = source.topics.values().filter(|it| {
             !it.internal && all.contains(&it.name) && !wanted.selection.contains(&it.name)
