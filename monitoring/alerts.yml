@@ -176,6 +176,15 @@ groups:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}"
           description: "Check its consumers, or delete the group if it is no longer used."
 
+      - alert: MillraceQueueStalled
+        expr: millrace_share_stalled_partitions > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Share groups are stalled in {{ $value }} partitions on {{ $labels.instance }}"
+          description: "Dead letters cannot be written, or a batch is corrupt. `millrace cluster health` names the group and the cause."
+
       - alert: MillraceLagUnknown
         expr: millrace_group_measurement_age_seconds > 600
         for: 5m

@@ -7,12 +7,14 @@
 pub mod lean;
 mod mirror;
 mod set_aside;
+mod stalled_queue;
 mod tier;
 
 use std::fmt;
 
 pub use self::mirror::{Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState};
 pub use self::set_aside::SetAsideUsage;
+pub use self::stalled_queue::StalledQueue;
 pub(crate) use self::tier::{Tier, TierId, TierState};
 pub use self::tier::{TierProblem, TierStatus};
 

@@ -126,6 +126,12 @@ const _: () = assert!(
 /// spent.
 pub const UNSENT_OWN_BYTES_PER_SHARD: usize = 128 << 20;
 
+/// The part of that for records from the bucket in share responses. Beyond it, share fetches wait.
+pub(crate) const SHARE_DOWNLOAD_BYTES_PER_SHARD: usize = UNSENT_OWN_BYTES_PER_SHARD / 2;
+
+/// A share fetch takes the bytes that its quota allows at once, divided by this.
+pub(crate) const SHARE_QUOTA_DIVISOR: usize = 8;
+
 // The longest answer fits beside others.
 const _: () = assert!(UNSENT_OWN_BYTES_PER_SHARD >= 2 * DESCRIBED_BYTES_MAX);
 
@@ -489,8 +495,11 @@ pub const FAILED_LOGIN_LINGER: Duration = Duration::from_millis(100);
 /// The longest SCRAM message, in bytes. A server keeps several copies of its nonce.
 pub const SCRAM_MESSAGE_BYTES_MAX: usize = 4 << 10;
 
-/// How long the metrics listener checks no password of an address that has sent a wrong one.
+/// How long the metrics listener checks no password of a user at an address after a wrong one.
 pub const HTTP_LOGIN_PAUSE: Duration = Duration::from_millis(100);
+
+/// The wrong passwords of all users at one address within this many such pauses.
+pub(crate) const HTTP_LOGIN_FAILURES: u32 = 10;
 
 /// The characters of a name or a reason that an audit line shows.
 pub const AUDIT_TEXT_CHARS: usize = 300;

@@ -186,6 +186,20 @@ fn consume_acknowledges_only_what_it_prints() {
 }
 
 #[test]
+fn consume_with_release_discards_no_record_however_often_it_runs() {
+    let (server, shell) = start();
+    let consume = "consume jobs --share --group g --timeout-ms 120s -f %v%d\\n --max-messages";
+    assert_eq!(shell.run(&format!("{consume} 20 --release")), ["a1", "b1", "c1", "d1"]);
+    // Kafka counts every release.
+    if matches!(server, Server::Millrace(_)) {
+        for expected in ["a2", "a3", "a4", "a5", "a5", "a5"] {
+            assert_eq!(shell.run(&format!("{consume} 1 --release")), [expected]);
+        }
+        assert_eq!(shell.run(&format!("{consume} 4")), ["a5", "b2", "c2", "d2"]);
+    }
+}
+
+#[test]
 fn share_groups_are_listed_reset_and_deleted_apart_from_consumer_groups() {
     let (_server, shell) = start();
     shell.run("groups reset-offsets plain jobs --to-earliest --execute");

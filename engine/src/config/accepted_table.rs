@@ -3,9 +3,12 @@
 //!
 //! Names, types, bounds and defaults are those of Apache Kafka 4.4.
 
-use super::definition::{
-    Definition, Rule, Usage,
-    ValueType::{Int, Long, Short},
+use super::{
+    definition::{
+        Definition, Rule, Usage,
+        ValueType::{Int, Long, Short},
+    },
+    group_table::{NO_OFFLOAD, NO_WARMUP},
 };
 
 const MIN: i64 = i64::MIN;
@@ -80,6 +83,7 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("follower.fetch.last.tiered.offset.enable", Rule::Boolean, Some("false"), TIERED),
     row("group.consumer.assignment.interval.ms",
         Rule::Integer(Int, 0, INT_MAX), Some("1000"), GROUPS),
+    row("group.consumer.assignor.offload.enable", Rule::Boolean, Some("true"), NO_OFFLOAD),
     row("group.consumer.max.assignment.interval.ms",
         Rule::Integer(Int, 0, INT_MAX), Some("15000"), GROUPS),
     row("group.consumer.min.assignment.interval.ms",
@@ -90,12 +94,16 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
         Rule::Integer(Int, 524_288, INT_MAX), Some("1048588"), OTHER),
     row("group.coordinator.threads", Rule::Integer(Int, 1, INT_MAX), Some("4"), OTHER),
     row("group.share.assignment.interval.ms", Rule::Integer(Int, 0, INT_MAX), Some("1000"), GROUPS),
+    row("group.share.assignor.offload.enable", Rule::Boolean, Some("true"), NO_OFFLOAD),
     row("group.share.assignors", Rule::List, Some("simple"), SHARE),
     row("group.share.max.assignment.interval.ms",
         Rule::Integer(Int, 0, INT_MAX), Some("15000"), GROUPS),
     row("group.share.min.assignment.interval.ms",
         Rule::Integer(Int, 0, INT_MAX), Some("0"), GROUPS),
+    row("group.streams.assignor.offload.enable", Rule::Boolean, Some("true"), NO_OFFLOAD),
     row("group.streams.assignors", Rule::List, Some("sticky"), STREAMS),
+    row("group.streams.max.warmup.replicas", Rule::Integer(Int, 0, INT_MAX), Some("20"), NO_WARMUP),
+    row("group.streams.num.warmup.replicas", Rule::Integer(Int, 0, INT_MAX), Some("2"), NO_WARMUP),
     row("group.streams.rack.aware.assignment.tags", Rule::List, Some(""), STREAMS),
     row("group.streams.topology.description.plugin.class", Rule::Class, None, STREAMS),
     row("initial.broker.registration.timeout.ms",

@@ -178,6 +178,8 @@ const KAFKA: &[Definition] = &[
         "How long a share consumer has to acknowledge a record before it is delivered again."),
     row("group.share.session.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("45000"),
         "A member of a share group is removed after this long without a heartbeat."),
+    row("group.streams.acceptable.recovery.lag", Rule::Integer(Long, 0, MAX), Some("10000"),
+        "The lag up to which a member of a streams group considers a task's state current."),
     row("group.streams.assignment.interval.ms", Rule::Integer(Int, 0, INT_MAX), Some("1000"),
         "The minimum time between two assignments of a streams group."),
     row("group.streams.heartbeat.interval.ms", Rule::Integer(Int, 1, INT_MAX), Some("5000"),
@@ -200,10 +202,14 @@ const KAFKA: &[Definition] = &[
         "The minimum for the group setting `streams.heartbeat.interval.ms`."),
     row("group.streams.min.session.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("45000"),
         "The minimum for the group setting `streams.session.timeout.ms`."),
+    row("group.streams.min.task.offset.interval.ms", Rule::Integer(Int, 1, INT_MAX), Some("15000"),
+        "The minimum for the group setting `streams.task.offset.interval.ms`."),
     row("group.streams.num.standby.replicas", Rule::Integer(Int, 0, INT_MAX), Some("0"),
         "The number of standby tasks for each stateful task of a streams group."),
     row("group.streams.session.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("45000"),
         "A member of a streams group is removed after this long without a heartbeat."),
+    row("group.streams.task.offset.interval.ms", Rule::Integer(Int, 1, INT_MAX), Some("60000"),
+        "How often a member of a streams group reports the offsets of its tasks."),
     row("inter.broker.listener.name", Rule::Text, None,
         "The listener whose host other nodes use to reach the peer port of a broker without a \
          controller listener. By default it is the first one. If it is set, replication is at \

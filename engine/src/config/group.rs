@@ -7,7 +7,7 @@ use super::{
     BrokerConfig, ConfigError, Overrides,
     definition::{Definition, Value},
     describe::{Entry, EntrySource, EntrySynonym},
-    group_table::GROUP_DEFINITIONS,
+    group_table::{GROUP_DEFINITIONS, UNLISTED},
     lookup::broker_definition,
     topic::{check, fallback},
 };
@@ -57,10 +57,12 @@ impl GroupSettings {
         Ok(())
     }
 
-    /// All settings of a group, sorted by name.
+    /// The settings of a group that Kafka describes, sorted by name.
     #[must_use]
     pub fn describe(broker: &BrokerConfig, overrides: &Overrides) -> Vec<Entry> {
-        GROUP_DEFINITIONS.iter().map(|it| entry(broker, overrides, it)).collect()
+        let is_listed =
+            |it: &&Definition| overrides.contains_key(it.name) || !UNLISTED.contains(&it.name);
+        GROUP_DEFINITIONS.iter().filter(is_listed).map(|it| entry(broker, overrides, it)).collect()
     }
 }
 

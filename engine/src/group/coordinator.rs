@@ -219,6 +219,10 @@ impl Coordinator {
         self.groups.get(id).map(|entry| &entry.group)
     }
 
+    pub(super) fn view(&self) -> &View {
+        &self.view
+    }
+
     /// Has a group do something, then makes the next generation if it can be made.
     pub(super) fn with<T>(
         &mut self,

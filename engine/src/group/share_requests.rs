@@ -70,7 +70,9 @@ impl GroupRequest for DescribeOffsets {
 
     fn serve(self, coordinator: &mut Coordinator, _: Now, _: &mut Actions) -> Served<Self> {
         Ok(match coordinator.group(&self.group) {
-            Some(Group::Share(share)) => share.states.positions(self.partitions.as_ref()),
+            Some(Group::Share(share)) => {
+                share.states.positions(self.partitions.as_ref(), coordinator.view())
+            }
             _ => Vec::new(),
         })
     }
@@ -80,8 +82,8 @@ impl GroupRequest for ResetOffsets {
     type Response = ();
 
     fn serve(self, coordinator: &mut Coordinator, now: Now, out: &mut Actions) -> Served<Self> {
-        let Self { group, starts } = self;
-        coordinator.with_share(&group, true, now, out, |it, context| it.reset(&starts, context))?
+        coordinator
+            .with_share(&self.group, true, now, out, |it, context| it.reset(&self, context))?
     }
 }
 

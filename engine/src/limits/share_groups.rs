@@ -15,6 +15,15 @@ pub const SHARE_STATE_TIMEOUT: Duration = Duration::from_secs(3);
 /// the largest `share.partition.max.record.locks`, and bounds the size of a snapshot.
 pub(crate) const SHARE_LOCKED_SPAN_MAX: i64 = 20_000;
 
+/// The latest leader epochs of its log that a leader sends when it opens a share-partition.
+pub(crate) const SHARE_EPOCHS_SENT: usize = 1_000;
+
+/// Those of them that are stored with every snapshot.
+pub(crate) const SHARE_EPOCHS_STORED: usize = 4;
+
+/// A share fetch may take the memory that is left for downloaded records, divided by this.
+pub(crate) const SHARE_DOWNLOAD_DIVISOR: usize = 8;
+
 /// The saves of one share-partition that may be in flight.
 pub(crate) const SHARE_SAVES_AT_ONCE: usize = 4;
 

@@ -310,6 +310,13 @@ impl<E: Env> Log<E> {
         state.epochs.entries().end_of(epoch, state.offsets.log_end())
     }
 
+    /// The latest `count` leader epochs that have records, each with its first offset.
+    pub(crate) fn epoch_starts(&self, count: usize) -> Vec<(LeaderEpoch, Offset)> {
+        let state = self.shared.state.borrow();
+        let all = state.epochs.entries().starts();
+        all[all.len().saturating_sub(count)..].to_vec()
+    }
+
     /// Where the oldest known leader epoch starts, or the end of a log that knows no epoch.
     pub(crate) fn first_epoch_start(&self) -> Offset {
         let state = self.shared.state.borrow();

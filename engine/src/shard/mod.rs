@@ -62,6 +62,7 @@ pub use self::{
     api::{calls, query, reads, statistics::LogSample},
     context::{log_directory::LogDirectory, owner::owner_in_cluster},
     delivery::{
+        receipt::{DownloadBudget, Receipt},
         session::ShareSession,
         values::{Delivered, DeliveryError},
     },

@@ -60,6 +60,11 @@ impl Acquisition {
         self.limits.max_records <= 0
     }
 
+    /// What it has locked in the current partition.
+    pub(crate) fn acquired(&self) -> &[Acquired] {
+        &self.acquired
+    }
+
     /// Ends the visit of a partition, and returns what was locked there.
     pub(crate) fn take_acquired(&mut self) -> Vec<Acquired> {
         std::mem::take(&mut self.acquired)

@@ -22,9 +22,10 @@ impl Context<'_> {
         Entry { state: State::Locked { session, until_ms }, count }
     }
 
-    fn release(&mut self, count: i16, records: u64) -> Entry {
-        if count < self.settings.delivery_count_limit {
-            return Entry { state: State::Available, count };
+    fn release(&mut self, by: SessionId, count: i16, records: u64) -> Entry {
+        let limit = self.settings.delivery_count_limit;
+        if count < limit || by.spares_last_attempt {
+            return Entry { state: State::Available, count: count.min(limit - 1) };
         }
         self.statistics.exhausted += records;
         self.give_up(count, Cause::DeliveryLimit)
@@ -41,7 +42,7 @@ impl Context<'_> {
         let (entry, counter) = match outcome {
             Outcome::Gap => return Entry::FINISHED,
             Outcome::Accept => (Entry::FINISHED, &mut self.statistics.accepted),
-            Outcome::Release => (self.release(count, records), &mut self.statistics.released),
+            Outcome::Release => (self.release(by, count, records), &mut self.statistics.released),
             Outcome::Reject => {
                 (self.give_up(count, Cause::Rejected), &mut self.statistics.rejected)
             }
@@ -62,6 +63,11 @@ pub(crate) struct Records {
 impl Records {
     pub(crate) fn new(start: i64) -> Self {
         Self { runs: Runs::new(start), version: 0 }
+    }
+
+    /// No record from this offset on has been delivered or finished.
+    pub(crate) fn end(&self) -> i64 {
+        self.runs.end()
     }
 
     /// Rises whenever a snapshot must be saved. Locking and renewing do not raise it.
@@ -105,16 +111,27 @@ impl Records {
     /// Releases the locks of a session that has ended.
     pub(crate) fn release_all(&mut self, session: SessionId, context: &mut Context<'_>) {
         self.change(0..self.runs.end(), |entry, records| {
-            entry.is_locked_by(session).then(|| context.release(entry.count, records))
+            entry.is_locked_by(session).then(|| context.release(session, entry.count, records))
         });
     }
 
     /// Releases the locks whose time is over.
     pub(crate) fn expire(&mut self, context: &mut Context<'_>) {
         self.change(0..self.runs.end(), |entry, records| match entry.state {
-            State::Locked { until_ms, .. } if until_ms <= context.now_ms => {
+            State::Locked { session, until_ms } if until_ms <= context.now_ms => {
                 context.statistics.expired += records;
-                Some(context.release(entry.count, records))
+                Some(context.release(session, entry.count, records))
+            }
+            _ => None,
+        });
+    }
+
+    /// Undoes the session's locks that expire by `due_ms`, because its consumer has not received
+    /// the records. That uses no attempt, and leaves the snapshot as it is.
+    pub(crate) fn take_back(&mut self, holder: SessionId, offsets: Range<i64>, due_ms: u64) {
+        self.runs.change(offsets, |entry, _| match entry.state {
+            State::Locked { session, until_ms } if session == holder && until_ms <= due_ms => {
+                Some(Entry { state: State::Available, count: entry.count - 1 })
             }
             _ => None,
         });

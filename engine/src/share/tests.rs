@@ -11,7 +11,7 @@ use crate::{
 const LOG_END: i64 = 120;
 
 fn session(token: u64) -> SessionId {
-    SessionId { shard: ShardId(0), token }
+    SessionId { shard: ShardId(0), token, spares_last_attempt: false }
 }
 
 fn below(random: &mut Random, bound: i64) -> i64 {

@@ -9,6 +9,8 @@ use crate::types::ShardId;
 pub(crate) struct SessionId {
     pub(crate) shard: ShardId,
     pub(crate) token: u64,
+    /// Whether a record stays available if this session fails its last attempt.
+    pub(crate) spares_last_attempt: bool,
 }
 
 /// What a consumer says about a record that it has locked.
@@ -117,4 +119,6 @@ pub struct Statistics {
     pub failed_saves: u64,
     /// The share sessions that are open now.
     pub sessions: u64,
+    /// The share-partitions that wait for an operator now.
+    pub stalled: u64,
 }

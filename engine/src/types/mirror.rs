@@ -44,7 +44,8 @@ impl MirrorState {
     }
 
     /// Whether the source may still have records that this topic lacks.
-    pub(crate) fn awaits_cut_over(self) -> bool {
+    #[must_use]
+    pub fn awaits_cut_over(self) -> bool {
         matches!(self, Self::Copying | Self::Sealed)
     }
 }

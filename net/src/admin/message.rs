@@ -19,6 +19,8 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
     img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
     frame-ancestors 'none'; require-trusted-types-for 'script'";
 
+const ATTACHMENT: &str = "application/octet-stream";
+
 /// The headers of every response.
 const HEADERS: [(&str, &str); 5] = [
     ("allow", "GET, HEAD"),
@@ -108,13 +110,22 @@ impl Request<'_> {
 pub(crate) struct Response {
     status: Status,
     content_type: &'static str,
-    body: Cow<'static, str>,
+    body: Bytes,
 }
 
 impl Response {
     /// A page with the status 200.
     pub(crate) fn ok(content_type: &'static str, body: impl Into<Cow<'static, str>>) -> Self {
-        Self { status: Status::OK, content_type, body: body.into() }
+        let body = match body.into() {
+            Cow::Borrowed(text) => text.into(),
+            Cow::Owned(text) => text.into(),
+        };
+        Self { status: Status::OK, content_type, body }
+    }
+
+    /// Bytes that a browser saves, and never displays.
+    pub(crate) fn attachment(bytes: Vec<u8>) -> Self {
+        Self { status: Status::OK, content_type: ATTACHMENT, body: bytes.into() }
     }
 
     /// One line of plain text.
@@ -186,9 +197,9 @@ pub(super) fn encode(response: Response) -> hyper::Response<Full<Bytes>> {
     *response.status_mut() = status;
     let challenge = ("www-authenticate", "Basic realm=\"Millrace\", charset=\"UTF-8\"");
     let challenge = (status == Status::UNAUTHORIZED).then_some(challenge);
-    for (name, value) in
-        HEADERS.into_iter().chain([("content-type", content_type)]).chain(challenge)
-    {
+    let disposition = (content_type == ATTACHMENT).then_some(("content-disposition", "attachment"));
+    let own = [("content-type", content_type)].into_iter().chain(challenge).chain(disposition);
+    for (name, value) in HEADERS.into_iter().chain(own) {
         response
             .headers_mut()
             .insert(HeaderName::from_static(name), HeaderValue::from_static(value));

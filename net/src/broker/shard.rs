@@ -19,7 +19,9 @@ use millrace_engine::{
     },
     limits::{CLEAN_KEYS_MAX_BYTES, CLEAN_KEYS_MIN_BYTES},
     log::{CleanerLimits, JournalOptions},
-    shard::{LogDirectory, Shard, ShardSetup, message::ShardMessage, signal::Signal},
+    shard::{
+        DownloadBudget, LogDirectory, Shard, ShardSetup, message::ShardMessage, signal::Signal,
+    },
 };
 
 use super::{Plan, Ready, accept, address_limit::AddressLimit};
@@ -200,6 +202,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
         // Batches beyond this bound are refused, so a memory limit does not lower it.
         long_frames: Semaphore::new(limits::LONG_FRAMES_BYTES_PER_SHARD),
         decoded: DecodedRequests::scaled(scale),
+        share_downloads: DownloadBudget::new(scale.apply(limits::SHARE_DOWNLOAD_BYTES_PER_SHARD)),
         describing: Semaphore::new(1),
         deleting: Semaphore::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(sessions),

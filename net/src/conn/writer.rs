@@ -26,6 +26,9 @@ pub(super) async fn run(shared: Rc<Shared>) {
         if !sent {
             break;
         }
+        if api == ApiId::ShareFetch {
+            shared.peer.share_sessions.note_sent();
+        }
         shared.broker.recorder.answered(api, received_ns, shared.broker.shard.env());
     }
     shared.close();

@@ -30,7 +30,7 @@ use super::{
     shared::{Guard, Operation, Peer, filled},
 };
 use crate::{
-    security::{ListenerSecurity, PeerSecurity, audit},
+    security::{ListenerSecurity, PeerSecurity, audit, scram::stored_or_decoy},
     wire::{
         ApiHeader, ApiId, Cursor, Decode, DecodeError, Encoder, ErrorCode, List, Message,
         api_versions::{ApiVersion, ApiVersionsResponse, Query},
@@ -190,7 +190,7 @@ impl Controller {
         let (peers, image) = (self.state.peers.clone(), self.state.current());
         let users = move |user: &str, hash| {
             let of_node = peers.as_ref().and_then(|peers| peers.client_credential(user, hash));
-            of_node.or_else(|| image.as_ref()?.scram_credential(user, hash).cloned())
+            of_node.or_else(|| stored_or_decoy(image.as_ref()?, user, hash))
         };
         sasl::step_with(&self.env, &self.logins, peer, message, users).await
     }

@@ -1,30 +1,37 @@
-//! With an authorizer, the metrics and the console need a user who may describe the cluster.
+//! Logins on the metrics listener.
 //!
-//! That permission already lists every topic (DescribeLogDirs) and every group (ListGroups).
+//! With an authorizer, the ACLs decide what a user sees. Without one, a login opens every view, so
+//! it counts only if a client listener would take it too.
 
 use std::{net::IpAddr, time::Instant};
 
 use millrace_engine::{
-    acl::{Operation, Resource},
     config::{LAG_USER, METRICS_LISTENER},
     meta::Image,
 };
 
 use crate::{
     admin::{Credentials, Request, Response, Status},
-    limits::HTTP_LOGIN_PAUSE,
-    security::{NodeSecurity, audit, sasl::WRONG_PASSWORD},
+    limits::{HTTP_LOGIN_FAILURES, HTTP_LOGIN_PAUSE},
+    security::{
+        NodeSecurity, audit,
+        sasl::{Mechanism, RESERVED_USER, WRONG_PASSWORD},
+        scram::stored_or_decoy,
+    },
 };
 
+const FOREIGN_CERTIFICATE: &str =
+    "No client listener takes this certificate. Without an authorizer, it opens no private view";
+
 /// Checks logins. Hashing a password takes milliseconds of the thread that answers health checks,
-/// so an address must pause after a wrong one.
+/// so wrong ones are limited, for each user at an address and for the address as a whole.
 #[derive(Default)]
 pub(super) struct Logins {
-    recent_failures: Vec<(IpAddr, Instant)>,
+    recent_failures: Vec<(IpAddr, String, Instant)>,
 }
 
 impl Logins {
-    /// Returns the user. The error is the response for a client that may not read.
+    /// Returns the user. The error is the response for a client that has not logged in.
     pub(super) fn check(
         &mut self,
         security: &NodeSecurity,
@@ -33,35 +40,70 @@ impl Logins {
     ) -> Result<String, Response> {
         let starting = || Response::line(Status::SERVICE_UNAVAILABLE, "The node is starting.");
         let (image, address) = (image.ok_or_else(starting)?, request.address());
+        let has_authorizer = image.config().security.authorizer.is_some();
         let ask = || Response::line(Status::UNAUTHORIZED, "Log in as a SCRAM or PLAIN user.");
         let refuse = |user: Option<&str>, reason| {
             audit::failed_login(METRICS_LISTENER, address, user, reason);
             Response::line(Status::UNAUTHORIZED, reason)
         };
-        self.recent_failures.retain(|(_, time)| time.elapsed() < HTTP_LOGIN_PAUSE);
         let user = match request.credentials().ok_or_else(ask)? {
-            Credentials::Certificate(user) => user.to_owned(),
+            Credentials::Certificate(user) => {
+                if !has_authorizer && !security.takes_metrics_certificates() {
+                    return Err(refuse(Some(user), FOREIGN_CERTIFICATE));
+                }
+                user.to_owned()
+            }
             Credentials::Token(token) => {
                 security.user_of_token(token).ok_or_else(|| refuse(None, "The token is invalid"))?
             }
-            _ if self.recent_failures.iter().any(|(failed, _)| *failed == address) => {
-                let line = "A login from this address has just failed. Try again.";
-                return Err(Response::line(Status::TOO_MANY_REQUESTS, line));
-            }
             Credentials::Password { user, password } => {
-                let lookup = |user: &str, hash| image.scram_credential(user, hash).cloned();
+                if self.must_pause(address, &user, Instant::now()) {
+                    let line = "A login from this address has just failed. Try again.";
+                    return Err(Response::line(Status::TOO_MANY_REQUESTS, line));
+                }
+                let lookup = |user: &str, hash| {
+                    let counts = has_authorizer || security.enables(Mechanism::Scram(hash));
+                    stored_or_decoy(image, user, hash).filter(|_| counts)
+                };
                 if !security.has_password(&user, &password, &lookup) {
-                    self.recent_failures.push((address, Instant::now()));
-                    return Err(refuse(Some(&user), WRONG_PASSWORD));
+                    let refusal = refuse(Some(&user), WRONG_PASSWORD);
+                    self.recent_failures.push((address, user, Instant::now()));
+                    return Err(refusal);
                 }
                 user
             }
         };
-        let (operation, resource) = (Operation::Describe, Resource::CLUSTER);
-        if user != LAG_USER && image.access(&user, address).allows(operation, resource) {
-            return Ok(user);
+        if user == LAG_USER {
+            audit::failed_login(METRICS_LISTENER, address, Some(&user), RESERVED_USER);
+            return Err(Response::line(Status::FORBIDDEN, RESERVED_USER));
         }
-        audit::denied(&user, address, format_args!("HTTP"), operation.name(), &resource);
-        Err(Response::line(Status::FORBIDDEN, "This user may not describe the cluster."))
+        Ok(user)
+    }
+
+    fn must_pause(&mut self, address: IpAddr, user: &str, now: Instant) -> bool {
+        self.recent_failures.retain(|it| now - it.2 < HTTP_LOGIN_PAUSE * HTTP_LOGIN_FAILURES);
+        let own = || self.recent_failures.iter().filter(|it| it.0 == address);
+        own().count() >= HTTP_LOGIN_FAILURES as usize
+            || own().any(|it| it.1 == user && now - it.2 < HTTP_LOGIN_PAUSE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_password_pauses_its_user_and_many_pause_their_address() {
+        let (mut logins, now) = (Logins::default(), Instant::now());
+        let [here, there] = [1, 2].map(|last| IpAddr::from([127, 0, 0, last]));
+        logins.recent_failures.push((here, "a".into(), now));
+        let pauses = [(here, "a"), (here, "b"), (there, "a")];
+        assert_eq!(pauses.map(|it| logins.must_pause(it.0, it.1, now)), [true, false, false]);
+        assert!(!logins.must_pause(here, "a", now + HTTP_LOGIN_PAUSE));
+        logins
+            .recent_failures
+            .extend((1..HTTP_LOGIN_FAILURES).map(|it| (here, it.to_string(), now)));
+        assert_eq!(pauses.map(|it| logins.must_pause(it.0, it.1, now)), [true, true, false]);
+        assert!(!logins.must_pause(here, "b", now + HTTP_LOGIN_PAUSE * HTTP_LOGIN_FAILURES));
     }
 }

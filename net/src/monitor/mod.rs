@@ -5,7 +5,7 @@
 //! | `metadata` | the newest image, and what changed between images |
 //! | `collector` | the shards' reports, added up |
 //! | `lag` | consumer lag, measured through the native client on a thread of its own |
-//! | `login` | who may read the pages if there is an authorizer |
+//! | `login` | the user of a request, if the page needs one |
 //! | `own_client` | how the lag thread and the console connect to the cluster |
 //! | `process` | CPU time, memory and descriptors from `/proc` |
 //! | `view` | all of these at one moment |
@@ -215,15 +215,15 @@ impl Site for Monitor {
             Err(refusal) => return refusal.into(),
         };
         collector.receive(image);
+        let viewer = shared_image.clone().map(|it| Viewer::new(it, user, request.address()));
         match request.path() {
             "/livez" => check(self.why_not_live(&collector)).into(),
             "/readyz" => check(self.why_not_ready(image, &collector)).into(),
-            "/metrics" => page::respond(&self.view(image, &collector)).into(),
-            _ => {
-                let viewer =
-                    shared_image.clone().map(|it| Viewer::new(it, user, request.address()));
-                self.console.respond(request, &self.view(image, &collector), viewer)
-            }
+            "/metrics" => match self.console.refuse_metrics(request, viewer.as_ref()) {
+                None => page::respond(&self.view(image, &collector)).into(),
+                Some(refusal) => refusal.into(),
+            },
+            _ => self.console.respond(request, &self.view(image, &collector), viewer),
         }
     }
 

@@ -6,6 +6,7 @@ use millrace_engine::config::SecurityProtocol;
 
 use super::{
     Result, Settings,
+    keystore::TRUST_FILES,
     sasl::{Authenticator, Mechanism},
     tls::{self, ClientAuth, Role},
 };
@@ -17,6 +18,8 @@ pub(crate) struct ListenerSecurity {
     tls: Option<Arc<tls::Context>>,
     sasl: Option<Arc<Authenticator>>,
     requires_certificate: bool,
+    /// The settings that name whose certificates it takes as logins. `None` if it takes none.
+    trust: Option<[Option<String>; 3]>,
 }
 
 impl ListenerSecurity {
@@ -39,6 +42,10 @@ impl ListenerSecurity {
             tls: tls.transpose()?,
             sasl: protocol.has_sasl().then(|| Authenticator::load(settings)).transpose()?,
             requires_certificate: auth == ClientAuth::Required,
+            trust: (auth != ClientAuth::None && !protocol.has_sasl()).then(|| {
+                [TRUST_FILES[0], TRUST_FILES[1], "ssl.truststore.certificates"]
+                    .map(|name| settings.get(name).map(str::to_owned))
+            }),
         })
     }
 
@@ -52,6 +59,11 @@ impl ListenerSecurity {
 
     pub(crate) fn sasl(&self) -> Option<&Arc<Authenticator>> {
         self.sasl.as_ref()
+    }
+
+    /// Whether a certificate that logs in at `other` does here too.
+    pub(super) fn takes_certificates_of(&self, other: &Self) -> bool {
+        self.trust.is_some() && self.trust == other.trust
     }
 
     /// What an operator must know if other hosts can reach the listener.

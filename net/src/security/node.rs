@@ -181,6 +181,17 @@ impl NodeSecurity {
         self.reloader.expiries()
     }
 
+    /// Whether some client listener takes the certificates that the metrics listener takes.
+    pub(crate) fn takes_metrics_certificates(&self) -> bool {
+        self.listeners.iter().any(|it| it.takes_certificates_of(&self.metrics))
+    }
+
+    /// Whether some client listener has this mechanism.
+    pub(crate) fn enables(&self, mechanism: Mechanism) -> bool {
+        let mut listeners = self.listeners.iter().filter_map(|listener| listener.sasl());
+        listeners.any(|sasl| sasl.mechanisms().any(|it| it == mechanism))
+    }
+
     /// Whether this is a PLAIN user of some listener, or a SCRAM user. It takes milliseconds.
     pub(crate) fn has_password(&self, user: &str, password: &str, lookup: Lookup<'_>) -> bool {
         let mut listeners = self.listeners.iter().filter_map(|listener| listener.sasl());

@@ -4,6 +4,7 @@
 use std::num::NonZeroU32;
 
 use aws_lc_rs::{constant_time::verify_slices_are_equal, digest, hmac, pbkdf2};
+use millrace_engine::meta::Image;
 pub use millrace_engine::meta::{ScramCredential, ScramMechanism};
 use zeroize::Zeroizing;
 
@@ -13,6 +14,8 @@ pub const ITERATIONS_MIN: u32 = 4_096;
 pub const ITERATIONS_MAX: u32 = 16_384;
 
 pub(super) const SALT_BYTES: usize = 24;
+
+const KAFKAS_SALT: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 
 fn algorithms(mechanism: ScramMechanism) -> (hmac::Algorithm, pbkdf2::Algorithm) {
     match mechanism {
@@ -65,6 +68,27 @@ pub(super) fn new_credential(mechanism: ScramMechanism, password: &str) -> Scram
     let salt = new_salt();
     let salted = Zeroizing::new(salted_password(mechanism, password, &salt, ITERATIONS_MIN));
     credential(mechanism, &salted, &salt, ITERATIONS_MIN)
+}
+
+/// The user's stored credential, or a decoy that no password matches.
+///
+/// A decoy is derived from the secret key of a real user, and has that user's iterations and kind
+/// of salt. So all nodes send the same salt for an unknown name, as they do for a known one.
+pub(crate) fn stored_or_decoy(
+    image: &Image,
+    user: &str,
+    mechanism: ScramMechanism,
+) -> Option<ScramCredential> {
+    let (.., model) = image.scram_credentials().find(|it| it.1 == mechanism)?;
+    let (key, message) = (&model.server_key, format!("decoy,{user}"));
+    let block = |at: u64| sign(mechanism, key, &[&at.to_be_bytes(), message.as_bytes()].concat());
+    // Kafka's tools make a salt of digits and lower-case letters.
+    let is_text = model.salt.iter().all(|byte| KAFKAS_SALT.contains(byte));
+    let shaped =
+        |byte| if is_text { KAFKAS_SALT[usize::from(byte) % KAFKAS_SALT.len()] } else { byte };
+    let salt: Vec<u8> = (0..).flat_map(block).take(model.salt.len()).map(shaped).collect();
+    let decoy = credential(mechanism, &new_salt(), &salt, model.iterations);
+    Some(image.scram_credential(user, mechanism).cloned().unwrap_or(decoy))
 }
 
 pub(super) fn client_key(mechanism: ScramMechanism, salted_password: &[u8]) -> Zeroizing<Vec<u8>> {

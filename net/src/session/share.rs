@@ -13,7 +13,11 @@ use std::{
     },
 };
 
-use millrace_engine::{io::runtime::RealEnv, shard::ShareSession, types::TopicPartition};
+use millrace_engine::{
+    io::runtime::RealEnv,
+    shard::{Receipt, ShareSession},
+    types::TopicPartition,
+};
 
 use crate::{limits::SHARE_SESSIONS_PER_CONNECTION, wire::ErrorCode};
 
@@ -79,13 +83,17 @@ impl Session {
 
 /// The sessions of one connection. Its requests run in turn, and each takes its session out.
 #[derive(Default)]
-pub(crate) struct ShareSessions(RefCell<BTreeMap<Member, Session>>);
+pub(crate) struct ShareSessions {
+    sessions: RefCell<BTreeMap<Member, Session>>,
+    /// That of the ShareFetch response which is being sent.
+    receipt: RefCell<Option<Receipt>>,
+}
 
 impl ShareSessions {
     /// Takes out the member's session for a request of this epoch. As in Kafka, a session that is
     /// opened again keeps its locks.
     pub(crate) fn take(&self, member: &Member, epoch: i32) -> Result<Session, ErrorCode> {
-        let mut sessions = self.0.borrow_mut();
+        let mut sessions = self.sessions.borrow_mut();
         let is_due = |it: &Session| [it.next_epoch, OPENING_EPOCH, CLOSING_EPOCH].contains(&epoch);
         if !sessions.get(member).is_none_or(is_due) {
             return Err(ErrorCode::InvalidShareSessionEpoch);
@@ -101,16 +109,26 @@ impl ShareSessions {
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.0.borrow().len() >= SHARE_SESSIONS_PER_CONNECTION
+        self.sessions.borrow().len() >= SHARE_SESSIONS_PER_CONNECTION
     }
 
     pub(crate) fn put(&self, member: Member, session: Session) {
-        self.0.borrow_mut().insert(member, session);
+        self.sessions.borrow_mut().insert(member, session);
+    }
+
+    /// The connection's next response has the records of `receipt`.
+    pub(crate) fn expect_send(&self, receipt: Receipt) {
+        self.receipt.replace(Some(receipt));
+    }
+
+    /// A ShareFetch response has been written to the connection.
+    pub(crate) fn note_sent(&self) {
+        self.receipt.take().inspect(Receipt::confirm);
     }
 }
 
 impl fmt::Debug for ShareSessions {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_set().entries(self.0.borrow().keys()).finish()
+        formatter.debug_set().entries(self.sessions.borrow().keys()).finish()
     }
 }

@@ -25,6 +25,7 @@ mod list;
 mod message;
 pub mod mirror;
 pub mod produce;
+pub(crate) mod queues;
 pub(crate) mod set_aside;
 pub(crate) mod share;
 #[doc(hidden)]

@@ -166,7 +166,7 @@ api_table! {
     ShareGroupDescribe = 77: 1 - 1, flexible 0;
     ShareFetch = 78: 1 - 2, flexible 0;
     ShareAcknowledge = 79: 1 - 2, flexible 0;
-    StreamsGroupHeartbeat = 88: 0 - 0, flexible 0;
+    StreamsGroupHeartbeat = 88: 0 - 1, flexible 0;
     StreamsGroupDescribe = 89: 0 - 0, flexible 0;
     DescribeShareGroupOffsets = 90: 0 - 1, flexible 0;
     AlterShareGroupOffsets = 91: 0 - 0, flexible 0;

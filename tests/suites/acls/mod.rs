@@ -2,6 +2,7 @@
 //! is the super user, and a SASL listener for the users under test.
 
 mod admin;
+mod dead_letters;
 mod lifecycle;
 mod matrix;
 mod node_lists;

@@ -32,7 +32,18 @@ fn the_console_follows_its_setting_and_the_host_header() {
                 assert!(response.contains("Content-Security-Policy: default-src 'none';"));
             }
         }
-        assert!(get_as(&listener, "broker.example", "/metrics").starts_with("HTTP/1.1 200 "));
+    }
+}
+
+#[test]
+fn the_metrics_of_a_loopback_listener_are_not_served_under_a_foreign_name() {
+    for (setting, foreign) in [("auto", "403"), ("true", "200"), ("false", "403")] {
+        let (_broker, listener) = start_broker(&[("millrace.console.enable", setting)]);
+        let status = |host, path| get_as(&listener, host, path)[9..12].to_owned();
+        let statuses =
+            ["localhost:1", &listener.0, "", "rebound.example"].map(|it| status(it, "/metrics"));
+        assert_eq!(statuses, ["200", "200", "200", foreign], "{setting}");
+        assert_eq!(status("broker.example", "/livez"), "200");
     }
 }
 

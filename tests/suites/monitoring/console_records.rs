@@ -184,6 +184,39 @@ fn large_records_are_cut_and_a_batch_that_expands_too_far_is_skipped() {
 }
 
 #[test]
+fn a_download_has_all_bytes_of_a_key_or_a_value() {
+    let (broker, listener) = start(&[]);
+    let producer = producer(&broker.bootstrap(), &[]);
+    let value: Vec<u8> = (0..=255).cycle().take(200_000).collect();
+    let second = ProducerRecord { key: Some(b"<html>"), ..record("t", 1, &value) };
+    for record in [record("t", 1, b"first"), second] {
+        producer.send_and_wait(&record).expect("stored");
+    }
+    let get = |query: &str| {
+        let url = format!("http://{}/console/download?name=t&partition=1&{query}", listener.0);
+        let send = || minreq::get(&url).with_header("X-Requested-With", "console").send();
+        eventually(query, || send().ok().filter(|it| it.status_code != 503))
+    };
+    assert!(get("offset=1&part=value").as_bytes() == value);
+    let key = get("offset=1&part=key");
+    assert_eq!(
+        (key.as_bytes(), key.header("content-disposition")),
+        (&b"<html>"[..], Some("attachment"))
+    );
+    for (query, status) in [
+        ("offset=0&part=key", 404),
+        ("offset=0&part=headers", 400),
+        ("offset=-1&part=value", 400),
+        ("offset=9223372036854775807&part=value", 400),
+        ("part=value", 400),
+    ] {
+        assert_eq!(get(query).status_code, status, "{query}");
+    }
+    let unasked = listener.try_get("/console/download?name=t&partition=1&offset=0&part=value");
+    assert_eq!(unasked.map(|it| it.0), Some(403), "it needs the header too");
+}
+
+#[test]
 fn aborted_and_open_transactions_are_shown_only_on_request() {
     let (broker, listener) = start(&[("transaction.state.log.num.partitions", "1")]);
     let config = ProducerConfig::new(broker.bootstrap());

@@ -5,13 +5,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::producer::ProducerRecord;
+use millrace_net::client::{
+    config::ProducerConfig,
+    producer::ProducerRecord,
+    transaction::{TransactionConfig, TransactionalProducer},
+};
 use millrace_tests::{broker::Broker, cluster::eventually, kernel, wire::Connection};
 use serde_json::json;
 
 use super::{
     HOSTILE, Listener, RECORDS, browser::Browser, producer, record, start_broker, start_cluster,
 };
+use crate::queue_tools::Shell;
 
 const OFFSETS: &str = "#records td:nth-child(2)";
 const VALUES: &str = "#records td:nth-child(5)";
@@ -227,4 +232,36 @@ fn a_search_of_a_large_topic_shows_progress_can_be_cancelled_and_takes_bounded_m
     );
     assert!(peak < before + 2 * BUFFERS + (32 << 20), "from {before} to {peak} bytes");
     assert!(slowest < millrace_tests::speed::limit(Duration::from_secs(1)), "{slowest:?}");
+}
+
+#[test]
+#[ignore = "long: needs chromium and chromedriver"]
+fn a_browser_follows_a_busy_partition_among_idle_ones_and_transactions_and_new_partitions() {
+    let (broker, listener) =
+        start_broker(&[RECORDS, ("transaction.state.log.num.partitions", "1")]);
+    let shell = Shell(broker.bootstrap());
+    shell.run("topics create wide --partitions 50");
+    let config = ProducerConfig::new(broker.bootstrap());
+    let mut payer =
+        TransactionalProducer::connect(config, &TransactionConfig::new("pay")).expect("made");
+    let browser = open_records(&listener, "wide");
+    browser.query(&[("from", "live")]);
+    browser.wait_for_part("#status", "Following.");
+    let wait_for_rows = |count: usize| {
+        eventually("all are shown", || (browser.texts(VALUES).len() == count).then_some(()));
+    };
+    shell.feed("produce wide --partition 7", &"a\n".repeat(20));
+    wait_for_rows(20);
+    for partition in 0..10 {
+        payer
+            .begin()
+            .and_then(|()| payer.send(&record("wide", partition, b"b"), None))
+            .expect("sent");
+        payer.commit().expect("committed");
+    }
+    wait_for_rows(30);
+    shell.run("topics alter wide --partitions 51");
+    shell.feed("produce wide --partition 50", "c\n");
+    wait_for_rows(31);
+    assert!(!browser.texts("#status")[0].contains("Left out"));
 }

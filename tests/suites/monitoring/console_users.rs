@@ -144,6 +144,108 @@ fn each_view_needs_the_acl_that_kafka_asks_for() {
     node.wait_for("ops", &read("open"), 403);
 }
 
+/// The user `ops` may only read `open`.
+fn start_with_a_reader() -> Secured {
+    let mut node = Secured::start(&AUTHORIZER);
+    node.allow("Read --topic open");
+    node
+}
+
+#[test]
+fn a_user_who_may_only_read_a_topic_sees_it_and_nothing_else() {
+    let mut node = start_with_a_reader();
+    for (group, topic) in [("own", "open"), ("own", "secret"), ("foreign", "open")] {
+        node.run(&format!("groups reset-offsets {group} {topic} --to-earliest --execute"), "");
+    }
+    node.allow("Read --group own");
+    let download = |topic: &str| format!("download?name={topic}&partition=0&offset=0&part=value");
+    assert_eq!(node.ask("ops", &download("open")), (200, "for all".to_owned()));
+    assert_eq!(node.ask("ops", "overview").1, r#"{"restrictedUser":"ops"}"#);
+    eventually("both groups are measured", || {
+        let text = node.ask("admin", "groups").1;
+        (text.contains("foreign") && text.contains("secret")).then_some(())
+    });
+    for path in ["topics", "groups", "group?name=own"] {
+        let text = node.wait_for_part("ops", path, r#""open""#);
+        assert!(!["secret", "foreign", "__"].iter().any(|it| text.contains(it)), "{text}");
+    }
+    node.wait_for_part("ops", "partitions?name=open", r#""endOffset":1"#);
+    for path in [
+        &download("secret"),
+        "partitions?name=secret",
+        "partitions?name=missing",
+        "group?name=foreign",
+        "traffic",
+        "reassignments",
+        "acls",
+        "subscriptions",
+    ] {
+        assert_eq!(node.ask("ops", path).0, 403, "{path}");
+    }
+}
+
+#[test]
+fn end_offsets_need_describe_on_the_topic() {
+    let mut node = Secured::start(&AUTHORIZER);
+    node.allow("Describe --cluster");
+    node.wait_for_part("admin", "partitions?name=secret", r#""endOffset":1"#);
+    let text = node.wait_for_part("ops", "partitions?name=secret", "endOffset");
+    assert!(text.contains(r#""endOffset":null"#), "{text}");
+}
+
+#[test]
+fn a_wrong_password_does_not_lock_out_another_user_at_the_same_address() {
+    let node = Secured::start(&AUTHORIZER);
+    node.wait_for("admin", "topics", 200);
+    for stranger in ["a", "b", "c", "d", "e"] {
+        assert_eq!([stranger, "admin"].map(|user| node.ask(user, "topics").0), [401, 200]);
+    }
+}
+
+#[test]
+fn a_node_without_an_authorizer_shows_no_records_of_a_cluster_with_acls() {
+    let listener = Listener::free();
+    let settings = [AUTHORIZER[0], AUTHORIZER[1], RECORDS, (LISTENER, &listener.0)];
+    let mut node = Secured { cluster: Cluster::configure(&["127.0.0.1"], 1, &settings), listener };
+    node.cluster.start_all();
+    node.run("produce --topic secret", "classified\n");
+    node.allow("Read --topic secret");
+    node.cluster.node(1).kill();
+    node.cluster.node(1).unset(AUTHORIZER[0].0);
+    node.cluster.node(1).start();
+    let (status, text) = node.ask("nobody", "records?name=secret&ranges=0:0:1");
+    assert!(status == 403 && text.contains(AUTHORIZER[0].0), "{status} {text}");
+}
+
+#[test]
+#[ignore = "long: needs chromium and chromedriver"]
+fn a_browser_links_to_a_record_and_downloads_it_for_a_user_who_may_only_read() {
+    let mut node = start_with_a_reader();
+    node.run("produce --topic open", "second\nthird\n");
+    let page = format!("http://ops:hunter2@{}/", node.listener.0);
+    let browser = Browser::open(&page);
+    browser.wait_for("h1", &["Topics and groups of ops"]);
+    browser.wait_for("#topics td:first-child", &["open"]);
+    browser.click("#topics a");
+    browser.click("a[href='#topic=open&view=records']");
+    browser.click("[data-record='0:1']");
+    let link =
+        browser.run("return document.querySelector(arguments[0]).hash", "#records .actions a");
+    assert_eq!(link, "#topic=open&view=records&partition=0&offset=1");
+    browser.go_to("about:blank");
+    browser.go_to(&format!("{page}{}", link.as_str().expect("text")));
+    browser.wait_for("#records pre.value", &["second"]);
+    // The page shows what it would save, so that the test writes no file.
+    let spy = "URL.createObjectURL = (it) => (it.text().then((it) => document.title = it), ''); \
+               HTMLAnchorElement.prototype.click = () => {}";
+    browser.run(spy, "");
+    browser.click("[data-download=value]");
+    browser.wait_for("title", &["second"]);
+    assert_eq!(browser.complaints(), serde_json::json!([]));
+    browser.go_to(&format!("{page}#topic=open&view=records&partition=0&offset=9"));
+    browser.wait_for("#records-problem", &["Partition 0 has no record to show at offset 9."]);
+}
+
 #[test]
 fn private_views_need_a_login_if_kafka_clients_need_one() {
     let node = Secured::start(&[]);

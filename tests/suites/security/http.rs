@@ -15,7 +15,7 @@ fn get(rig: &Rig, path: &str, login: &str, keystore: &str) -> String {
 }
 
 #[test]
-fn the_console_and_the_metrics_need_a_user_who_may_describe_the_cluster() {
+fn the_console_needs_a_login_and_the_metrics_a_user_who_may_describe_the_cluster() {
     let mut rig = Rig::start(
         "SASL_SSL",
         &[
@@ -40,13 +40,16 @@ fn the_console_and_the_metrics_need_a_user_who_may_describe_the_cluster() {
         rig.run(line, "a\nb\n").expect(line);
     }
     let logins = ["", "admin:no", "ops:no", "app:hunter2-app", "admin:hunter2", "ops:hunter2"];
-    for path in ["/", "/metrics", "/console/topics"] {
+    for (path, without_acl) in [("/", "200"), ("/metrics", "403"), ("/console/topics", "200")] {
         let statuses = logins.map(|login| get(&rig, path, login, "")[9..12].to_owned());
-        assert_eq!(statuses, ["401", "401", "401", "403", "200", "200"], "{path}");
+        assert_eq!(statuses, ["401", "401", "401", without_acl, "200", "200"], "{path}");
     }
     assert!(get(&rig, "/", "", "").contains("Authenticate: Basic"));
     assert!(get(&rig, "/readyz", "", "").starts_with("HTTP/1.1 200"));
-    assert!(get(&rig, "/", "", &rig.authority.keystore("other")).starts_with("HTTP/1.1 403"));
+    assert!(!get(&rig, "/console/topics", "app:hunter2-app", "").contains("orders"));
+    assert!(
+        get(&rig, "/metrics", "", &rig.authority.keystore("other")).starts_with("HTTP/1.1 403")
+    );
     assert!(!Client::plain(rig.metrics).get("/readyz", "").contains("HTTP"));
     let scraper = rig.authority.keystore("scraper");
     let page = eventually("lag is measured over SASL_SSL", || {
@@ -55,6 +58,36 @@ fn the_console_and_the_metrics_need_a_user_who_may_describe_the_cluster() {
     });
     assert!(!page.contains("hunter2"));
     wait_for_log(rig.node(), "user=\"ops\" host=127.0.0.1 listener=METRICS");
+}
+
+#[test]
+fn without_an_authorizer_only_a_login_that_a_client_listener_takes_opens_private_views() {
+    let https = [
+        ("millrace.metrics.ssl.enable", "true"),
+        ("listener.name.metrics.ssl.client.auth", "requested"),
+    ];
+    // A request that has logged in gets as far as the check of its X-Requested-With header.
+    let has_logged_in = |rig: &Rig, login: &str, keystore: &str| {
+        let response = get(rig, "/console/acls", login, keystore);
+        assert!(
+            response.contains("X-Requested-With") != response.starts_with("HTTP/1.1 401"),
+            "{response}"
+        );
+        response.contains("X-Requested-With")
+    };
+    let mut rig = Rig::start("SASL_SSL", &[PLAIN, https].concat());
+    rig.run("configs alter --user old --add-config SCRAM-SHA-512=[password=hunter2]", "")
+        .expect("a user");
+    let scraper = rig.authority.keystore("scraper");
+    let logins = [("admin:hunter2", ""), ("old:hunter2", ""), ("", &*scraper)];
+    assert_eq!(logins.map(|it| has_logged_in(&rig, it.0, it.1)), [true, false, false]);
+    rig.node().kill();
+    rig.node().set(PLAIN[0].0, "PLAIN,SCRAM-SHA-512");
+    rig.node().start();
+    assert!(has_logged_in(&rig, "old:hunter2", ""));
+
+    let rig = Rig::start("SSL", &[https[0], https[1], ("ssl.client.auth", "required")]);
+    assert!(has_logged_in(&rig, "", &rig.authority.keystore("app")));
 }
 
 #[test]

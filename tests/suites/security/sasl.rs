@@ -212,3 +212,28 @@ fn keys_and_tokens_come_from_a_provider_and_nobody_logs_in_without_keys() {
     }
     assert_fails(log_in("wrong"), "401");
 }
+
+#[test]
+fn an_unknown_user_keeps_its_salt_like_a_known_one() {
+    let mut rig = Rig::start("SASL_PLAINTEXT", &[("sasl.enabled.mechanisms", "SCRAM-SHA-256")]);
+    let add = "configs alter --user known --add-config SCRAM-SHA-256=[iterations=8192,password=a]";
+    rig.run(add, "").expect("a user");
+    let salts = |rig: &Rig| {
+        ["known", "unknown", "other"].map(|user| {
+            let mut client = Client::plain(rig.secure);
+            client.handshake(1, "SCRAM-SHA-256").expect("it is enabled");
+            let (challenge, _) =
+                client.authenticate(format!("n,,n={user},r=a").as_bytes()).expect(user);
+            String::from_utf8_lossy(&challenge).split_once(",s=").expect("a salt").1.to_owned()
+        })
+    };
+    let before = salts(&rig);
+    rig.node().kill();
+    rig.node().start();
+    assert_eq!(salts(&rig), before);
+    assert!(
+        before.iter().all(|it| it.ends_with(",i=8192") && it.len() == before[0].len()),
+        "{before:?}"
+    );
+    assert_ne!(before[1], before[2]);
+}

@@ -1,6 +1,6 @@
 //! A share consumer that sends exactly the requests that a test asks for.
 
-use std::{net::SocketAddr, ops::Range};
+use std::{io::Read, net::SocketAddr, ops::Range, thread, time::Duration};
 
 use millrace_engine::{
     batch::Header,
@@ -86,6 +86,19 @@ impl Consumer {
 
     pub(super) fn fetched(&mut self) -> ShareFetchResponse {
         ShareFetchRequest::read_response(&self.frame(), 2).expect("a valid response").1
+    }
+
+    /// Reads the response at no more than 5 MB/s.
+    pub(super) fn fetched_slowly(&mut self) -> ShareFetchResponse {
+        let (mut stream, mut length) = (self.connection.stream(), [0; 4]);
+        stream.read_exact(&mut length).expect("the connection stays open");
+        let mut frame = vec![0; u32::from_be_bytes(length) as usize];
+        for piece in frame.chunks_mut(250_000) {
+            stream.read_exact(piece).expect("the connection stays open");
+            thread::sleep(Duration::from_millis(50));
+        }
+        let frame = Slice::copy_of(&frame).into();
+        ShareFetchRequest::read_response(&frame, 2).expect("a valid response").1
     }
 
     pub(super) fn fetch(&mut self) -> ShareFetchResponse {

@@ -1,6 +1,7 @@
 //! Dead-letter topics (KIP-1191).
 
 use millrace_engine::batch::{BatchBuilder, BatchOptions, Codec, NewRecord, for_each_record};
+use millrace_net::client::admin::{AlterOp, Resource};
 use millrace_tests::suspend::Suspended;
 
 use super::{consumer::batches, *};
@@ -103,6 +104,34 @@ fn the_topic_is_created_only_if_its_name_has_the_prefix() {
     assert_eq!(consumer.poll(), []);
     assert_eq!(letters(at, 1), [letter("null:null", 0, 1, REJECTED)]);
     assert!(connect(at).end_offset("payments", 0).is_err());
+}
+
+#[test]
+fn a_name_that_no_dead_letter_topic_can_have_is_refused() {
+    let (_broker, at) = start(&[]);
+    let set = |name: &str| {
+        let change = AlterOp::Set(NAMED.0.into(), name.into());
+        admin(at).alter_configs(&Resource::Group(GROUP.into()), &[change]).map_err(|it| it.code())
+    };
+    for name in ["__x", " __consumer_offsets", "dlq.two words", ".."] {
+        assert_eq!(set(name), Err(ErrorCode::InvalidConfig), "{name}");
+    }
+    assert_eq!([set(LETTERS), set("")], [Ok(()); 2]);
+}
+
+#[test]
+fn a_coordinator_reports_the_stall_of_a_leader_on_another_node() {
+    let mut cluster = start_cluster(&[1], &[2], &[NAMED]);
+    cluster.append(TOPIC, &[("key", "bad")]);
+    let (mut consumer, at) = (Consumer::new(cluster.node(1).address()), cluster.node(3).address());
+    assert_eq!(consumer.take(), [(0..1, 1)]);
+    consumer.acknowledge(0..1, &[REJECT]);
+    drop(consumer);
+    assert!(stall(at).contains("topic dlq.jobs: the topic does not exist"));
+    cluster.create_topic(LETTERS, &[&[3]], &[]);
+    eventually("the cause changes", || stall(at).contains(OPT_IN.0).then_some(()));
+    configure_group(at, &[(NAMED.0, "")]);
+    eventually("it goes on", || progress(at).stalls().is_empty().then_some(()));
 }
 
 #[test]

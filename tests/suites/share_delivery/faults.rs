@@ -70,6 +70,7 @@ fn a_corrupt_batch_is_neither_delivered_nor_skipped() {
     assert_eq!(consumer.poll(), [(0..1, 1)]);
     consumer.acknowledge(0..1, &[ACCEPT]);
     (0..10).for_each(|_| assert_eq!(error_of(&consumer.fetch()), ErrorCode::CorruptMessage));
+    assert!(stall(at).starts_with("the batch at offset 1 is corrupt"));
     restart_with_byte(b"v");
     assert_eq!(Consumer::new(at).poll(), [(1..4, 1)]);
 }

@@ -1,6 +1,5 @@
 //! The first offset, transactions, compaction and deleted records.
 
-use millrace_net::client::{admin::Admin, config::ClientConfig};
 use millrace_tests::{
     cluster_records::librdkafka,
     speed::TIMEOUT,
@@ -23,13 +22,12 @@ fn the_first_offset_is_durable_before_any_acknowledgement() {
 
 #[test]
 fn a_group_starts_by_duration_and_follows_the_log_start() {
-    let (broker, at) = start(&[("share.auto.offset.reset", "by_duration:PT1H")]);
+    let (_broker, at) = start(&[("share.auto.offset.reset", "by_duration:PT1H")]);
     connect(at).produce(TOPIC, 0, b"from 1970").expect("it is stored");
     append(at, &[5_000]);
     let mut consumer = Consumer::limited(at, 4);
     assert_eq!(consumer.poll(), [(1..5, 1)]);
-    let mut admin = Admin::connect(ClientConfig::new(broker.bootstrap())).expect("it listens");
-    admin.delete_records(TOPIC, 0, 4_000).expect("they are deleted");
+    admin(at).delete_records(TOPIC, 0, 4_000).expect("they are deleted");
     assert_eq!(consumer.poll(), [], "deleted records keep their locks, and may yet be rejected");
     consumer.acknowledge(1..5, &[RELEASE]);
     assert_eq!(consumer.poll(), [(4_000..4_004, 1)]);

@@ -1,14 +1,20 @@
 //! Delivery to share groups, through ShareFetch and ShareAcknowledge requests to real brokers.
 
+mod changes;
 mod consumer;
 mod dead_letters;
 mod faults;
 mod logs;
+mod responses;
 mod rules;
 mod sessions;
 
 use std::{net::SocketAddr, time::Duration};
 
+use millrace_net::client::{
+    admin::{Admin, GroupKind, GroupProgress},
+    config::ClientConfig,
+};
 use millrace_net::wire::{
     ErrorCode,
     typed::{
@@ -85,6 +91,19 @@ fn start_cluster(topic: &[i32], coordinator: &[i32], group: &[(&str, &str)]) -> 
 
 fn connect(broker: SocketAddr) -> Connection {
     Connection::open(broker).expect("it listens")
+}
+
+fn admin(broker: SocketAddr) -> Admin {
+    Admin::connect(ClientConfig::new(broker.to_string())).expect("it listens")
+}
+
+fn progress(broker: SocketAddr) -> GroupProgress {
+    admin(broker).group_progress(GROUP, GroupKind::Share).expect("the coordinator responds")
+}
+
+/// Waits until partition 0 is reported as stalled, and returns the cause.
+fn stall(broker: SocketAddr) -> String {
+    eventually("it is stalled", || progress(broker).stalls().get(&(TOPIC.into(), 0)).cloned())
 }
 
 /// Creates the group by joining it. As in Kafka, a fetch does not check its member ID.

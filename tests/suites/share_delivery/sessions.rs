@@ -95,18 +95,26 @@ fn a_leader_drops_the_state_of_a_deleted_group() {
 
 #[test]
 fn a_consumer_over_its_quota_gets_its_locked_records_and_is_throttled() {
-    let (_broker, at) = start(&[]);
+    let (mut broker, at) = start_with(Options::default().with("quota.window.num", "1000"), 1, &[]);
+    // Another shard would hear of the usage only a moment later.
+    broker.kill();
+    broker.restart_with_shards(1);
+    progress(at);
     let client = filled!(request::EntityData {
         entity_type: "client-id".into(),
         entity_name: Some("worker".into()),
     });
-    let rate = filled!(OpData { key: "consumer_byte_rate".into(), value: 100.0 });
+    let rate = filled!(OpData { key: "consumer_byte_rate".into(), value: 1.0 });
     let entry = filled!(request::EntryData { entity: vec![client], ops: vec![rate] });
     let request = filled!(AlterClientQuotasRequest { entries: vec![entry] });
     assert_eq!(ask(at, 1, &request, |it| it.entries[0].error_code), 0);
     append(at, &[400, 400]);
-    let response = Consumer::new(at).fetch();
+    let mut first = Consumer::new(at);
+    let response = first.fetch();
     assert_eq!(locks(&response), [(0..400, 1)]);
+    assert!(response.throttle_time_ms > 0);
+    let response = Consumer::new(at).fetch();
+    assert_eq!(locks(&response), [], "its acknowledgements would come after its locks expire");
     assert!(response.throttle_time_ms > 0);
 }
 

@@ -4,6 +4,7 @@ mod failures;
 mod java;
 mod members;
 mod offsets;
+mod restarts;
 mod topologies;
 
 use std::{collections::BTreeSet, net::SocketAddr};

@@ -79,6 +79,33 @@ fn a_queue_and_the_tools_start_in_the_bucket() {
 }
 
 #[test]
+fn a_group_resumes_in_the_bucket_and_new_partitions_and_topics_start_empty() {
+    let bucket = Directory::new();
+    let broker = start(&bucket.settings(), &[]);
+    let (at, shell) = (broker.address(), crate::queue_tools::Shell(broker.bootstrap()));
+    create(at, &[]);
+    append(at, 0..13);
+    wait_until_at_least(at, EARLIEST_LOCAL, 8);
+    shell.run("groups reset-offsets readers events --to-offset 2 --execute");
+    let offsets = shell.run("consume events --group readers --exit-at-end -f %o\\n");
+    assert_eq!(offsets, Vec::from_iter((2..13).map(|it| it.to_string())));
+
+    admin(at).create_partitions(TOPIC, 2).expect("another partition");
+    (0..9).for_each(|it| _ = shell.feed("produce events --partition 1", &value(it)));
+    eventually("only the bucket has its first records", || {
+        let local = admin(at).list_offset(TOPIC, 1, OffsetSpec::Timestamp(EARLIEST_LOCAL));
+        local.ok().filter(|it| it.offset > 0)
+    });
+    let added = read_partition(&shell.0, (TOPIC, 1), Isolation::Committed);
+    assert!(added.into_iter().map(|it| it.2).eq((0..9).map(value)));
+
+    admin(at).delete_topics(&[TOPIC]).expect("a response").remove(0).expect("it is deleted");
+    create(at, &[]);
+    append(at, 0..1);
+    assert_reads(&shell.0, Isolation::Committed, &records(0..1));
+}
+
+#[test]
 fn settings_are_checked_as_in_kafka() {
     let refusal = |result: Result<(), ClientError>| {
         let error = result.expect_err("it is refused");

@@ -1,6 +1,10 @@
 //! `millrace consume --share`. A record is acknowledged only after it has been written out.
+//!
+//! `--release` keeps its records locked until the command ends. It would otherwise fetch its own
+//! releases, and use all their attempts.
 
 use std::{
+    collections::BTreeSet,
     sync::atomic::Ordering,
     time::{Duration, Instant},
 };
@@ -24,6 +28,15 @@ use crate::{
 /// That of Kafka's tool.
 const DEFAULT_GROUP: &str = "console-share-consumer";
 
+/// `--release` ends if it holds records and no more arrive for this long.
+const HOLD_IDLE: Duration = Duration::from_secs(3);
+
+/// It ends this long after its first record at the latest. By default, no lock is as short.
+const HOLD_MAX: Duration = Duration::from_secs(10);
+
+/// The records that `--release` has printed, by partition and offset.
+type Held = BTreeSet<(i32, i64)>;
+
 /// The flags for share groups.
 #[derive(Debug, Args)]
 pub struct Sharing {
@@ -32,8 +45,8 @@ pub struct Sharing {
     #[arg(long, conflicts_with_all = ["include", "partition", "offset", "exit_at_end"])]
     #[arg(conflicts_with = "skip_message_on_error")]
     pub(super) share: bool,
-    /// With --share, release each record instead; it comes again until the delivery limit, at which
-    /// the group discards it
+    /// With --share, print each available record once, then release them all and exit; that uses
+    /// one delivery attempt of each, but never the last
     #[arg(long, requires = "share", conflicts_with = "reject")]
     release: bool,
     /// With --share, reject each record instead
@@ -48,23 +61,34 @@ pub struct Sharing {
 pub fn run(command: &Consume, format: &Format) -> Outcome {
     let (mut consumer, fetch_records) = connect(command)?;
     if command.sharing.release {
-        notice!("millrace: each release uses a delivery attempt; the last one discards the record");
+        notice!(
+            "millrace: each record uses one delivery attempt; Kafka and Millrace before 0.4.0 \
+             discard a record after its last one"
+        );
     }
     let stop = signal::flag()
         .map_err(|error| Failure::line(format!("cannot install signal handlers: {error}")))?;
     let wanted = command.max_messages.flatten().unwrap_or(u64::MAX);
     let idle_limit = command.timeout_ms.flatten().map_or(Duration::MAX, Duration::from_millis);
     let (mut left, mut last_record, mut outcome) = (wanted, Instant::now(), Ok(()));
+    let (mut held, mut held_since) = (Held::new(), None);
     while left > 0 && outcome.is_ok() && !stop.load(Ordering::Relaxed) {
         let before = left;
         consumer.set_max_poll_records(fetch_records.min(left.try_into().unwrap_or(i32::MAX)));
-        outcome = command.sharing.print_next(&mut consumer, format, &mut left);
+        outcome = command.sharing.print_next(&mut consumer, format, &mut left, &mut held);
         if left < before {
             last_record = Instant::now();
         } else if last_record.elapsed() >= idle_limit {
             break;
         }
+        if !held.is_empty() {
+            let since = held_since.get_or_insert_with(Instant::now);
+            if since.elapsed() >= HOLD_MAX || last_record.elapsed() >= HOLD_IDLE {
+                break;
+            }
+        }
     }
+    // Closing releases the held records.
     if command.count {
         notice!("Processed a total of {} messages", wanted - left);
     }
@@ -84,6 +108,7 @@ fn connect(command: &Consume) -> Outcome<(ShareConsumer, i32)> {
     let mut config = ShareConfig::new(DEFAULT_SERVERS, DEFAULT_GROUP);
     // A record that is fetched and not printed would lose one of its delivery attempts.
     config.limits_records = command.max_messages.flatten().is_some();
+    config.spares_last_attempts = true;
     let properties = ("--consumer-property", &command.consumer_property[..]);
     let file = command.command_config.as_deref();
     let security = command.bootstrap.configure(&mut config, file, properties)?;
@@ -100,14 +125,25 @@ fn connect(command: &Consume) -> Outcome<(ShareConsumer, i32)> {
 
 impl Sharing {
     /// Prints and acknowledges the records of one poll, at most `left`.
-    fn print_next(&self, consumer: &mut ShareConsumer, format: &Format, left: &mut u64) -> Outcome {
+    fn print_next(
+        &self,
+        consumer: &mut ShareConsumer,
+        format: &Format,
+        left: &mut u64,
+        held: &mut Held,
+    ) -> Outcome {
         let (mut text, mut handled, mut outcome) = (Vec::new(), Vec::new(), Ok(()));
         consumer.poll_each(Duration::from_millis(POLL_MS), &mut |record, delivery| {
-            if *left == 0 || outcome.is_err() {
+            let place = (record.partition, record.offset);
+            if *left == 0 || outcome.is_err() || held.contains(&place) {
                 return;
             }
             let acknowledgement = match format.print(record, Some(delivery.count()), &mut text) {
-                Ok(()) if self.release => Acknowledgement::Release,
+                Ok(()) if self.release => {
+                    held.insert(place);
+                    *left -= 1;
+                    return;
+                }
                 Ok(()) if self.reject => Acknowledgement::Reject,
                 Ok(()) => Acknowledgement::Accept,
                 Err(reason) if self.reject_message_on_error => {

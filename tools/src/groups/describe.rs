@@ -115,6 +115,7 @@ impl Describe {
     fn offsets_table(&self, admin: &mut Admin, details: &GroupDetails) -> Outcome<Table> {
         let (group, rows) = (&details.group, rows(admin, details)?);
         let ages = self.ages(&rows)?;
+        say_stalls(group, &rows);
         if details.kind != GroupKind::Consumer {
             return Ok(tables::offsets(
                 details,
@@ -159,6 +160,7 @@ impl Describe {
                 ("lag", row.lag.into()),
                 ("member", member.map(|it| it.member_id.as_str()).into()),
             ];
+            fields.extend(row.stall.as_deref().map(|cause| ("stalled", cause.into())));
             if self.time_lag {
                 let age_ms = ages.get(&(row.topic.clone(), row.partition)).copied();
                 fields.push(("lag_ms", age_ms.into()));
@@ -227,6 +229,17 @@ fn say_state(group: &GroupDescription) {
             millrace_engine::notice!("millrace: group {id} is rebalancing");
         }
         _ => {}
+    }
+}
+
+fn say_stalls(group: &GroupDescription, rows: &[Row]) {
+    let id = &group.group_id;
+    for Row { topic, partition, stall, .. } in rows {
+        if let Some(cause) = stall {
+            millrace_engine::notice!(
+                "millrace: group {id} is stalled in {topic}-{partition}: {cause}"
+            );
+        }
     }
 }
 

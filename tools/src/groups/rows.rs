@@ -29,6 +29,8 @@ pub struct Row {
     pub lag: Option<i64>,
     /// Who reads it: the index of the member.
     pub member: Option<usize>,
+    /// Why a share group waits for an operator here.
+    pub stall: Option<String>,
 }
 
 /// The partitions that members read, those who have most first, and then those that the group has
@@ -60,6 +62,7 @@ pub fn rows(admin: &mut Admin, details: &GroupDetails) -> Outcome<Vec<Row>> {
             offset: of_group.map(|it| it.offset),
             end,
             lag: progress.lag(&place, end),
+            stall: progress.stalls().get(&place).cloned(),
             topic: place.0,
             partition: place.1,
             member,

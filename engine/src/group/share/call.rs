@@ -1,8 +1,8 @@
 //! The requests to a share group's coordinator, and their responses.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Snapshot, Token};
+use super::{EpochStarts, Snapshot, Token};
 use crate::{
     group::{assignor::Assignment, state::State},
     types::{LeaderEpoch, Offset, TopicId, TopicPartition},
@@ -126,6 +126,9 @@ pub struct ResetOffsets {
     pub group: String,
     /// The new start offsets. After a negative one, `share.auto.offset.reset` applies again.
     pub starts: Vec<(TopicPartition, Offset)>,
+    /// The current leader epochs of these partitions. A start offset without one is not lowered
+    /// after an unclean election.
+    pub leader_epochs: BTreeMap<TopicPartition, LeaderEpoch>,
 }
 
 /// DeleteShareGroupOffsets. The response has those of the topics for which the group had state.
@@ -146,6 +149,8 @@ pub(crate) struct Open {
     pub(crate) leader_epoch: LeaderEpoch,
     /// The new token, which is not 0.
     pub(crate) token: Token,
+    /// `None` from release 0.3.0, and while a mirror copies the partition.
+    pub(crate) epochs: Option<EpochStarts>,
 }
 
 /// A partition's leader replaces the state of a share-partition.

@@ -5,6 +5,7 @@
 
 mod assignor;
 pub mod call;
+mod epochs;
 pub(super) mod record;
 mod snapshot;
 mod states;
@@ -13,13 +14,13 @@ mod subscriptions;
 use std::sync::Arc;
 
 pub(super) use self::record::lowered_state;
-pub(crate) use self::snapshot::*;
 use self::{
-    call::{Described, DescribedMember, Heartbeat, Profile},
+    call::{Described, DescribedMember, Heartbeat, Profile, ResetOffsets},
     record::{Part, Share, epoch_record},
     states::States,
     subscriptions::Subscriptions,
 };
+pub(crate) use self::{epochs::EpochStarts, snapshot::*};
 use super::{
     assignor::Assignment,
     call::{
@@ -32,7 +33,7 @@ use super::{
     state::State,
     work::Done,
 };
-use crate::types::{Offset, TopicId, TopicPartition};
+use crate::types::TopicId;
 
 const SESSION_TIMEOUT: &str = "share.session.timeout.ms";
 
@@ -195,12 +196,12 @@ impl Group {
 
     pub(super) fn reset(
         &mut self,
-        starts: &[(TopicPartition, Offset)],
+        request: &ResetOffsets,
         context: &mut Context<'_>,
     ) -> Result<(), Refusal> {
         self.check_empty()?;
-        self.states.reset(starts, context)?;
-        if !starts.is_empty() {
+        self.states.reset(request, context)?;
+        if !request.starts.is_empty() {
             self.next_epoch(context);
         }
         Ok(())

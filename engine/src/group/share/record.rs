@@ -1,7 +1,7 @@
 //! The records of share groups. Key types 10 to 14 are Kafka's. Kafka keeps the state of
 //! share-partitions in another topic, so that key type is private. docs/format.md has the bytes.
 
-use super::{Snapshot, Token, call::Profile};
+use super::{EpochStarts, Snapshot, Token, call::Profile};
 use crate::{
     coordination::record::{Reader, Record, RecordError, Writer},
     group::{
@@ -34,13 +34,16 @@ pub(in crate::group) enum Part {
 /// The record of a share-partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::group) struct StoredState {
-    /// The epoch of the leader that opened it last.
+    /// The leader epoch in which it was last opened or reset.
     pub(super) leader_epoch: LeaderEpoch,
     /// `None` after a reset.
     pub(super) token: Option<Token>,
     /// The number of the last Save with this token.
     pub(super) number: u64,
     pub(super) snapshot: Option<Snapshot>,
+    /// The epochs of that leader's log, of which a reset knows none. `None` if the snapshot may
+    /// describe records of later epochs than `leader_epoch`.
+    pub(super) epochs: Option<EpochStarts>,
 }
 
 /// The protocol of share groups.
@@ -103,11 +106,17 @@ pub(super) fn epoch_record(group: &str, epoch: Option<Epoch>) -> Record {
 pub(super) fn state_record(group: &str, id: TopicPartition, state: Option<&StoredState>) -> Record {
     let mut key = key(STATE, &[group]);
     key.partition(id);
-    let value = value_of(state, |state, out| {
+    let value = state.map(|state| {
+        let mut out = Writer::flexible();
         out.i32(state.leader_epoch.0);
         out.i64(state.token.map_or(0, |token| token.0.cast_signed()));
         out.i64(state.number.cast_signed());
-        Snapshot::write(state.snapshot.as_ref(), out);
+        Snapshot::write(state.snapshot.as_ref(), &mut out);
+        match &state.epochs {
+            Some(epochs) => out.only_tag(|out| epochs.write(out)),
+            None => out.no_tags(),
+        }
+        out.finish()
     });
     Record { key: key.finish(), value }
 }
@@ -161,7 +170,7 @@ pub(in crate::group) fn parse(
         }
         TARGET => Part::Members(Replayed::Target(id()?, whole(value, parse_assignment)?)),
         CURRENT => Part::Members(Replayed::Progress(id()?, whole(value, parse_progress)?)),
-        _ => Part::State(key.partition()?, whole(value, parse_state)?),
+        _ => Part::State(key.partition()?, value.map(parse_state).transpose()?),
     };
     Ok(Some((group, part)))
 }
@@ -185,11 +194,12 @@ fn parse_progress(value: &mut Reader<'_>) -> Result<Progress<TopicId>, RecordErr
     Ok(Progress { epoch, previous_epoch, assigned, ..Progress::default() })
 }
 
-fn parse_state(value: &mut Reader<'_>) -> Result<StoredState, RecordError> {
+fn parse_state(mut value: Reader<'_>) -> Result<StoredState, RecordError> {
     Ok(StoredState {
         leader_epoch: LeaderEpoch(value.i32()?),
         token: Some(Token(value.i64()?.cast_unsigned())).filter(|token| token.0 != 0),
         number: value.i64()?.cast_unsigned(),
-        snapshot: Snapshot::read(value)?,
+        snapshot: Snapshot::read(&mut value)?,
+        epochs: value.tags()?.as_mut().map(EpochStarts::read).transpose()?,
     })
 }

@@ -62,6 +62,11 @@ pub(crate) enum StateError {
 }
 
 impl Snapshot {
+    /// Every record from `start` on is available.
+    pub(super) fn at(start: Offset) -> Self {
+        Self { start, runs: Vec::new() }
+    }
+
     /// The number of unfinished offsets in a log that has these bounds.
     pub(crate) fn lag(&self, log_start: Offset, end: Offset) -> i64 {
         let in_log =

@@ -2,19 +2,22 @@
 //!
 //! Invariant: only the holder of the newest token changes a snapshot, and it got the token together
 //! with every earlier change. So a leader that has been replaced can confirm no acknowledgement.
+//!
+//! The first state of a topic comes with an empty one for each of its other partitions. So a
+//! partition without any state has been added to the topic since, and starts at offset 0.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Opened, Snapshot, StateError,
-    call::{Open, Position, Save},
+    EpochStarts, Opened, Snapshot, StateError,
+    call::{Open, Position, ResetOffsets, Save},
     record::{StoredState, state_record},
 };
 use crate::{
-    group::{call::Refusal, context::Context, record::Record},
+    group::{call::Refusal, context::Context, record::Record, topics::View},
     limits::SHARE_SNAPSHOT_RUNS_RESERVED,
     planted::{AnyBug, is_planted},
-    types::{Offset, TopicId, TopicPartition},
+    types::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition},
 };
 
 /// The approximate memory of a share-partition without its runs.
@@ -58,6 +61,39 @@ impl States {
         self.set(id, state);
     }
 
+    fn knows(&self, topic: TopicId) -> bool {
+        let first = TopicPartition { topic, partition: PartitionIndex(i32::MIN) };
+        self.by_partition.range(first..).next().is_some_and(|(id, _)| id.topic == topic)
+    }
+
+    /// The partitions of `topics` that have no state.
+    fn missing(&self, topics: impl Iterator<Item = TopicId>, view: &View) -> Vec<TopicPartition> {
+        let all = topics.filter_map(|id| view.by_id(id)).flat_map(|it| {
+            (0..it.partitions)
+                .map(move |at| TopicPartition { topic: it.id, partition: PartitionIndex(at) })
+        });
+        all.filter(|id| !self.by_partition.contains_key(id)).collect()
+    }
+
+    /// Writes an empty state for the other partitions of the topics that are new to the group,
+    /// before the `named` ones get theirs. Without room for that, they count as added later, which
+    /// skips no record.
+    fn note_new_topics(&mut self, named: &BTreeSet<TopicPartition>, context: &mut Context<'_>) {
+        let topics: BTreeSet<_> = named.iter().map(|id| id.topic).collect();
+        let mut others =
+            self.missing(topics.into_iter().filter(|id| !self.knows(*id)), context.view);
+        others.retain(|id| !named.contains(id));
+        let bytes = self.bytes_of(named.len() + others.len());
+        if bytes <= context.settings.record_bytes_max
+            && context.memory.of_offsets().has_capacity(0, bytes)
+        {
+            for id in others {
+                self.write(id, Some(StoredState::default()), &mut context.out.records);
+            }
+        }
+    }
+
+    /// The record that makes the new token durable also forgets the offsets that the log has lost.
     pub(in crate::group) fn open(
         &mut self,
         open: &Open,
@@ -70,12 +106,19 @@ impl States {
             Some(old) if leader_epoch < old.leader_epoch => {
                 return Err(StateError::Fenced);
             }
-            Some(old) => old.snapshot.clone(),
-            None if context.memory.of_offsets().has_capacity(0, self.bytes_of(1)) => None,
-            None => return Err(StateError::Full),
+            Some(old) => remaining(old, open.epochs.as_ref()),
+            None if !context.memory.of_offsets().has_capacity(0, self.bytes_of(1)) => {
+                return Err(StateError::Full);
+            }
+            None if self.knows(partition.topic) => Some(Snapshot::at(Offset(0))),
+            None => {
+                self.note_new_topics(&[partition].into(), context);
+                None
+            }
         };
         let opened = Opened { token, snapshot: snapshot.clone() };
-        let state = StoredState { leader_epoch, token: Some(token), number: 0, snapshot };
+        let epochs = open.epochs.as_ref().map(EpochStarts::latest);
+        let state = StoredState { leader_epoch, token: Some(token), number: 0, snapshot, epochs };
         self.write(partition, Some(state), &mut context.out.records);
         Ok(opened)
     }
@@ -99,7 +142,8 @@ impl States {
                 .has_capacity(runs_bytes(old), size_of_val(&*snapshot.runs));
         // A record that cannot be read again would make all groups of this log unavailable.
         let is_valid = snapshot.is_valid();
-        let state = StoredState { number, snapshot: Some(snapshot), ..*old };
+        let state =
+            StoredState { number, snapshot: Some(snapshot), epochs: old.epochs.clone(), ..*old };
         let record = state_record(&self.group, partition, Some(&state));
         if !has_room || !is_valid || record.bytes() > context.settings.record_bytes_max {
             return Err(StateError::Full);
@@ -112,9 +156,10 @@ impl States {
     /// Sets start offsets, forgets all delivery counts, and voids the tokens.
     pub(super) fn reset(
         &mut self,
-        starts: &[(TopicPartition, Offset)],
+        request: &ResetOffsets,
         context: &mut Context<'_>,
     ) -> Result<(), Refusal> {
+        let ResetOffsets { starts, leader_epochs, .. } = request;
         if self.bytes_of(starts.len()) > context.settings.record_bytes_max {
             return Err(Refusal::CommitTooLarge);
         }
@@ -125,11 +170,15 @@ impl States {
         if !context.memory.of_offsets().has_capacity(0, self.bytes_of(new)) {
             return Err(Refusal::NoMemory);
         }
+        self.note_new_topics(&starts.iter().map(|it| it.0).collect(), context);
         for &(id, start) in starts {
-            let old = self.by_partition.get(&id);
-            let leader_epoch = old.map(|old| old.leader_epoch).unwrap_or_default();
-            let snapshot = (start.0 >= 0).then(|| Snapshot { start, runs: Vec::new() });
-            let state = StoredState { leader_epoch, token: None, number: 0, snapshot };
+            let (old, current) = (self.by_partition.get(&id), leader_epochs.get(&id).copied());
+            let state = StoredState {
+                leader_epoch: old.map(|old| old.leader_epoch).max(current).unwrap_or_default(),
+                snapshot: (start.0 >= 0).then(|| Snapshot::at(start)),
+                epochs: current.map(|_| EpochStarts::default()),
+                ..StoredState::default()
+            };
             self.write(id, Some(state), &mut context.out.records);
         }
         Ok(())
@@ -147,19 +196,41 @@ impl States {
         gone.iter().map(|id| id.topic).collect()
     }
 
-    /// Those of `wanted`, or of all, that have a start offset.
+    /// Those of `wanted`, or of all, that have a start offset, in order.
     pub(in crate::group) fn positions(
         &self,
         wanted: Option<&BTreeSet<TopicPartition>>,
+        view: &View,
     ) -> Vec<Position> {
-        let all =
-            self.by_partition.iter().filter(|(id, _)| wanted.is_none_or(|it| it.contains(id)));
-        let positions = all.filter_map(|(&partition, state)| {
+        let is_wanted = |id: &TopicPartition| wanted.is_none_or(|it| it.contains(id));
+        let stored = self.by_partition.iter().filter(|(id, _)| is_wanted(id));
+        let stored = stored.filter_map(|(&partition, state)| {
             let snapshot = state.snapshot.clone()?;
             Some(Position { partition, leader_epoch: state.leader_epoch, snapshot })
         });
-        positions.collect()
+        let mut topics: Vec<_> = self.by_partition.keys().map(|id| id.topic).collect();
+        topics.dedup();
+        let added = self.missing(topics.into_iter(), view).into_iter().filter(is_wanted);
+        let added = added.map(|partition| Position {
+            partition,
+            leader_epoch: LeaderEpoch(0),
+            snapshot: Snapshot::at(Offset(0)),
+        });
+        let mut positions: Vec<_> = stored.chain(added).collect();
+        positions.sort_unstable_by_key(|it| it.partition);
+        positions
     }
+}
+
+/// The part of a snapshot that still describes the records of a log with these epochs.
+fn remaining(state: &StoredState, epochs: Option<&EpochStarts>) -> Option<Snapshot> {
+    let mut snapshot = state.snapshot.clone()?;
+    if let Some((now, before)) = epochs.zip(state.epochs.as_ref())
+        && let Some(end) = now.divergence(state.leader_epoch, before)
+    {
+        snapshot.cut_at(end);
+    }
+    Some(snapshot)
 }
 
 fn runs_bytes(state: &StoredState) -> usize {

@@ -85,6 +85,10 @@ pub struct HeartbeatResponse {
     pub epoch: i32,
     /// When the next heartbeat is due.
     pub heartbeat_interval_ms: i32,
+    /// How often the member reports the offsets of its tasks.
+    pub task_offset_interval_ms: i32,
+    /// The lag up to which a task's state counts as current.
+    pub acceptable_recovery_lag: i64,
     /// All conditions that hold now.
     pub statuses: Vec<Status>,
     /// The member's tasks, unless it knows them.

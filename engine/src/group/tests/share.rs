@@ -9,7 +9,7 @@ use crate::{
         Actions, Coordinator, GroupRequest, Memory,
         call::{Call, Refusal},
         share::{
-            RecordState, Run, Snapshot, StateError, Token,
+            EpochStarts, RecordState, Run, Snapshot, StateError, Token,
             call::{Describe, Heartbeat, Open, ResetOffsets, Save},
         },
     },
@@ -54,7 +54,7 @@ impl Rig {
 
     fn open(&mut self, index: i32, epoch: i32, token: u64) -> Result<Option<Snapshot>, StateError> {
         let (partition, leader_epoch, token) = (partition(index), LeaderEpoch(epoch), Token(token));
-        let open = Open { group: "g".into(), partition, leader_epoch, token };
+        let open = Open { group: "g".into(), partition, leader_epoch, token, epochs: None };
         self.serve_share(open).expect("served").map(|opened| opened.snapshot)
     }
 
@@ -65,7 +65,8 @@ impl Rig {
     }
 
     fn reset_share(&mut self, start: i64) {
-        let reset = ResetOffsets { group: "g".into(), starts: vec![(partition(0), Offset(start))] };
+        let starts = vec![(partition(0), Offset(start))];
+        let reset = ResetOffsets { group: "g".into(), starts, ..ResetOffsets::default() };
         assert_eq!(self.serve_share(reset), Ok(()));
     }
 }
@@ -91,6 +92,37 @@ fn only_the_newest_token_saves_and_a_late_save_changes_nothing() {
     assert_eq!(rig.save(3, 1, 30), Err(StateError::Fenced));
     let last: BTreeMap<_, _> = rig.log.iter().map(|it| (&it.key, &it.value)).collect();
     assert!(last.values().all(|value| value.is_none()), "compaction leaves nothing");
+}
+
+#[test]
+fn only_a_partition_that_was_added_later_starts_at_0() {
+    let mut rig = Rig::sharing(2);
+    rig.share(0, &["t"]).expect("it joins");
+    assert_eq!(rig.open(0, 0, 1), Ok(None));
+    rig.set_topic("t", 4);
+    rig.restart();
+    let starts = [3, 1, 2].map(|index| rig.open(index, 0, 1).map(|it| it.map(|it| it.start.0)));
+    assert_eq!(starts, [Ok(Some(0)), Ok(None), Ok(Some(0))]);
+}
+
+#[test]
+fn lost_offsets_are_forgotten_even_if_the_new_leader_saves_nothing() {
+    let open = |rig: &mut Rig, starts: &[(i32, i64)]| {
+        let epochs =
+            EpochStarts(starts.iter().map(|it| (LeaderEpoch(it.0), Offset(it.1))).collect());
+        let (leader_epoch, epochs) = (epochs.0.last().expect("its own").0, Some(epochs));
+        let (group, partition, token) = ("g".into(), partition(0), Token(1));
+        let opened = rig.serve_share(Open { group, partition, leader_epoch, token, epochs });
+        opened.expect("served").expect("opened").snapshot.map(|it| it.start.0)
+    };
+    let mut rig = Rig::sharing(1);
+    rig.reset_share(50);
+    assert_eq!(open(&mut rig, &[(0, 0), (1, 5)]), Some(50), "the reset has named no epoch");
+    assert_eq!(rig.save(1, 1, 110), Ok(()));
+    for _ in 0..2 {
+        rig.restart();
+        assert_eq!(open(&mut rig, &[(0, 0), (1, 5), (2, 10)]), Some(10));
+    }
 }
 
 #[test]

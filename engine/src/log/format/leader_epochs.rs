@@ -37,6 +37,11 @@ impl Epochs {
         self.entries.last().map(|entry| entry.0)
     }
 
+    /// Each epoch with its first offset.
+    pub(crate) fn starts(&self) -> &[(LeaderEpoch, Offset)] {
+        &self.entries
+    }
+
     /// The offset at which the oldest known epoch starts.
     pub(crate) fn first_offset(&self) -> Option<Offset> {
         self.entries.first().map(|entry| entry.1)

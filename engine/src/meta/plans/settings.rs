@@ -8,11 +8,28 @@ use super::{
     plan::{Plan, PlanOutcome, check_lengths, invalid},
 };
 use crate::{
-    config::{self, Change, GroupSettings, NodeStates, Overrides, Scope},
+    config::{self, Change, ConfigError, GroupSettings, NodeStates, Overrides, Scope},
     limits,
-    meta::{image::state::State, records::record::MetaRecord},
+    meta::{
+        image::state::State,
+        records::{name, record::MetaRecord},
+    },
     types::NodeId,
 };
+
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
+/// Refuses a name that no dead-letter topic can have. An empty one turns dead letters off.
+fn check_dead_letter_topic(name: &str) -> Result<(), Refusal> {
+    let checked = match name {
+        "" => Ok(()),
+        _ if name.starts_with("__") => Err("The name must not start with '__'.".to_owned()),
+        _ => name::check(name),
+    };
+    checked.map_err(|why| {
+        invalid(ConfigError::new(DEAD_LETTER_TOPIC, format!("{DEAD_LETTER_TOPIC}: {why}")))
+    })
+}
 
 impl State {
     pub(super) fn plan_changes(
@@ -112,6 +129,11 @@ impl State {
         GroupSettings::check(self.broker(), &overrides).map_err(invalid)?;
         let most = limits::GROUPS_WITH_SETTINGS_MAX;
         let before = self.image().group_overrides(group);
+        // A name that an earlier release has stored does not keep other settings from changing.
+        let name = overrides.get(DEAD_LETTER_TOPIC);
+        if name != before.and_then(|it| it.get(DEAD_LETTER_TOPIC)) {
+            check_dead_letter_topic(name.map_or("", |it| it.trim()))?;
+        }
         if before.is_none() && !overrides.is_empty() && self.image().group_count() >= most {
             let message = format!("At most {most} groups can have their own configuration.");
             return Err(Refusal::InvalidRequest(message));

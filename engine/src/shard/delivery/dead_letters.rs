@@ -21,6 +21,9 @@ use crate::{
 /// Why letters were not written, for the operator.
 type Reason = &'static str;
 
+const MISSING: Reason =
+    "the topic does not exist; create it, or correct the group's errors.deadletterqueue.topic.name";
+
 const UNREADABLE: Reason = "the records cannot be read; repair their partition, or set \
                             errors.deadletterqueue.copy.record.enable=false on the group";
 
@@ -38,22 +41,31 @@ pub(super) struct LetterWriter<'a, E: Env> {
     key: Key,
     /// The failures since the last success.
     failures: u32,
-    logged: Option<Reason>,
+    /// What has been logged about these failures.
+    problem: Option<String>,
 }
 
 impl<'a, E: Env> LetterWriter<'a, E> {
     pub(super) fn new(deliveries: &'a Deliveries<E>, router: &'a Router<E>, key: Key) -> Self {
-        Self { deliveries, router, key, failures: 0, logged: None }
+        Self { deliveries, router, key, failures: 0, problem: None }
+    }
+
+    /// Why letters keep failing, and what to do.
+    pub(super) fn problem(&self) -> Option<String> {
+        self.problem.clone()
     }
 
     /// Returns how many of `due`, from the first on, may be finished. It pauses after a failure.
     pub(super) async fn write(&mut self, due: &[DeadLetter], settings: &ShareSettings) -> usize {
-        let Some(topic) = &settings.dead_letter_topic else { return due.len() };
+        let Some(topic) = &settings.dead_letter_topic else {
+            (self.failures, self.problem) = (0, None);
+            return due.len();
+        };
         match self.write_batch(due, topic, settings).await {
             Ok(written) => {
                 assert!((1..=due.len()).contains(&written), "each batch makes progress");
                 self.deliveries.statistics().dead_letters += written as u64;
-                (self.failures, self.logged) = (0, None);
+                (self.failures, self.problem) = (0, None);
                 written
             }
             Err(reason) => {
@@ -68,7 +80,11 @@ impl<'a, E: Env> LetterWriter<'a, E> {
         self.deliveries.statistics().failed_dead_letter_writes += 1;
         if self.failures < DEAD_LETTER_FAILURES_UNLOGGED {
             self.failures += 1;
-        } else if self.logged.replace(reason) != Some(reason) {
+            return;
+        }
+        let problem =
+            format!("dead letters cannot be written to topic {topic:.EVENT_TEXT_CHARS$}: {reason}");
+        if self.problem.replace(problem) != self.problem {
             let (partition, group) = (self.deliveries.context().name_of(self.key.0), &self.key.1);
             crate::notice!(
                 "millrace: share group {group:.EVENT_TEXT_CHARS$} cannot write dead letters \
@@ -86,7 +102,7 @@ impl<'a, E: Env> LetterWriter<'a, E> {
     ) -> Result<usize, Reason> {
         check_topic_name(name, settings)?;
         let ((source, group), image) = (self.key.clone(), self.deliveries.image());
-        let topic = image.topic(name).ok_or("the topic does not exist; create it")?;
+        let topic = image.topic(name).ok_or(MISSING)?;
         if !takes_dead_letters(topic) {
             return Err("set errors.deadletterqueue.group.enable=true on the topic");
         }

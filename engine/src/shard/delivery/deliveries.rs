@@ -19,7 +19,7 @@ use crate::{
         sync::signal::Signal,
     },
     share::{SessionId, Statistics},
-    types::TopicPartition,
+    types::{StalledQueue, TopicPartition},
 };
 
 /// Share delivery on one shard.
@@ -63,6 +63,16 @@ impl<E: Env> Deliveries<E> {
         self.statistics.borrow_mut()
     }
 
+    /// The share-partitions that wait for an operator.
+    pub(in crate::shard) fn stalled(&self) -> Vec<StalledQueue> {
+        let stalled = |((id, group), share): (&Key, &Weak<SharePartition<E>>)| {
+            let cause = share.upgrade()?.stall()?;
+            let topic = self.context.image().topic_by_id(id.topic)?.name.to_string();
+            Some(StalledQueue::new(group.to_string(), (topic, id.partition.0), cause))
+        };
+        self.by_key.borrow().iter().filter_map(stalled).collect()
+    }
+
     pub(super) fn partition(&self, id: TopicPartition) -> Option<Rc<Partition<E>>> {
         self.partitions.find(id)
     }
@@ -90,7 +100,7 @@ impl<E: Env> Deliveries<E> {
     pub(super) fn add_session(&self, woken: Rc<Signal>) -> SessionId {
         let token = self.partitions.watches().add(woken);
         self.statistics().sessions += 1;
-        SessionId { shard: self.context.id(), token }
+        SessionId { shard: self.context.id(), token, spares_last_attempt: false }
     }
 
     pub(super) fn remove_session(&self, session: SessionId) {

@@ -5,8 +5,9 @@ use crate::{
     batch::Header,
     config::{OffsetReset, ShareSettings},
     error::Kind,
+    group::share::EpochStarts,
     io::{Env, buf::Chain},
-    limits::READ_CHUNK_BYTES,
+    limits::{READ_CHUNK_BYTES, SHARE_EPOCHS_SENT},
     log::{AbortedIndex, Read},
     shard::{
         failure::Failure,
@@ -54,6 +55,17 @@ pub(super) async fn first_offset<E: Env>(
             Ok(found?.map_or(end, |(record, _)| record.offset))
         }
     }
+}
+
+/// The latest leader epochs of the log. `None` while it takes the epochs of a mirror's source.
+pub(super) fn epoch_starts<E: Env>(partition: &Partition<E>) -> Option<EpochStarts> {
+    let (log, own) = (partition.log(), partition.epoch());
+    if partition.mirroring.state().awaits_cut_over() || log.latest_epoch() > Some(own) {
+        return None;
+    }
+    let mut starts = log.epoch_starts(SHARE_EPOCHS_SENT);
+    starts.extend((log.latest_epoch() < Some(own)).then(|| (own, log.offsets().log_end())));
+    Some(EpochStarts(starts))
 }
 
 /// Reads one chunk. A share fetch takes few records, so its `max_bytes` would read far too much.

@@ -9,6 +9,7 @@ mod deliveries;
 mod letter_batch;
 pub(super) mod letter_write;
 mod log_reads;
+pub(super) mod receipt;
 mod requests;
 pub(super) mod session;
 mod share_partition;

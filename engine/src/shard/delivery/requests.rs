@@ -4,6 +4,7 @@ use std::{future::ready, rc::Rc, sync::Arc};
 
 use super::{
     Key,
+    receipt::Receipt,
     share_partition::SharePartition,
     values::{Delivered, DeliveryError},
 };
@@ -100,6 +101,7 @@ impl Visit {
 pub(super) struct Acquire {
     pub(super) visit: Visit,
     pub(super) acquisition: Acquisition,
+    pub(super) receipt: Receipt,
     pub(super) waits: bool,
 }
 
@@ -110,7 +112,8 @@ impl<E: Env> Request<E> for Acquire {
     async fn serve(self, shard: Shard<E>) -> Self::Response {
         let (mut acquisition, mut results) = (self.acquisition, Vec::new());
         for share in self.visit.shares(&shard) {
-            results.push(async { share?.acquire(&mut acquisition, self.waits).await }.await);
+            let visit = async { share?.acquire(&mut acquisition, &self.receipt, self.waits).await };
+            results.push(visit.await);
             if acquisition.is_full() {
                 break;
             }

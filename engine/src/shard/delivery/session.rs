@@ -12,6 +12,7 @@ use futures_util::future::join_all;
 use super::{
     Deliveries,
     dead_letters::check_topic_name,
+    receipt::{DownloadBudget, Receipt},
     requests::{Acknowledge, Acquire, Attach, Detach, Measure, StopWaiting, Visit},
     values::{CachedSettings, Delivered, DeliveryError},
 };
@@ -65,6 +66,15 @@ impl<E: Env> ShareSession<E> {
         }
     }
 
+    /// Keeps a record available if this session releases its last attempt, or lets it expire.
+    ///
+    /// # Panics
+    /// If the session has fetched already.
+    pub fn spare_last_attempts(&mut self) {
+        assert!(self.attached.is_empty(), "the ID of a session with locks does not change");
+        self.id.spares_last_attempt = true;
+    }
+
     /// The current settings of its group.
     #[must_use]
     pub fn settings(&self) -> Rc<ShareSettings> {
@@ -110,6 +120,20 @@ impl<E: Env> ShareSession<E> {
         limits: FetchLimits,
         wait: Duration,
     ) -> Results {
+        let receipt = Receipt::new(&DownloadBudget::new(usize::MAX));
+        receipt.confirm();
+        self.fetch_to_send(wanted, limits, wait, &receipt).await
+    }
+
+    /// As [`ShareSession::fetch`], for records that have yet to reach their consumer. Their
+    /// delivery counts as an attempt only once `receipt` is confirmed.
+    pub async fn fetch_to_send(
+        &mut self,
+        wanted: &[TopicPartition],
+        limits: FetchLimits,
+        wait: Duration,
+        receipt: &Receipt,
+    ) -> Results {
         // Each partition comes first in turn, so that a backlog in one does not starve the others.
         let (last, first) = wanted.split_at(self.fetches % wanted.len().max(1));
         self.fetches = self.fetches.wrapping_add(1);
@@ -128,13 +152,14 @@ impl<E: Env> ShareSession<E> {
             let ready = first.iter().chain(last).copied().filter(|id| self.is_ready(*id));
             let visits = self.visits(ready);
             if !waits || self.has_bytes(&visits, limits.min_bytes).await {
-                self.acquire(visits, limits, waits, &mut results).await;
+                self.acquire(visits, limits, receipt, waits, &mut results).await;
             }
             if !waits || results.iter().any(|it| ends_wait(&it.1)) {
                 break results;
             }
             let left = until.saturating_sub(now());
-            let pause = if results.is_empty() { left } else { left.min(SHARE_RETRY_PAUSE) };
+            let retries = !results.is_empty() || receipt.has_lacked_memory();
+            let pause = if retries { left.min(SHARE_RETRY_PAUSE) } else { left };
             race(self.woken.wait(), env.sleep(pause)).await;
         };
         let awaited = std::mem::take(&mut self.awaited);
@@ -205,6 +230,7 @@ impl<E: Env> ShareSession<E> {
         &mut self,
         visits: Vec<(ShardId, Visit)>,
         limits: FetchLimits,
+        receipt: &Receipt,
         waits: bool,
         results: &mut Results,
     ) {
@@ -214,7 +240,8 @@ impl<E: Env> ShareSession<E> {
                 return;
             }
             let (partitions, mut is_waiting) = (visit.partitions.clone(), acquisition.is_empty());
-            let response = self.router.ask(owner, Acquire { visit, acquisition, waits }).await;
+            let request = Acquire { visit, acquisition, receipt: receipt.clone(), waits };
+            let response = self.router.ask(owner, request).await;
             let Some((continued, outcomes)) = response else { return };
             assert!(outcomes.len() <= partitions.len(), "a partition is visited once");
             acquisition = continued;

@@ -9,6 +9,9 @@ pub(in crate::shard) trait Listener {
 
     /// This replica no longer serves the partition. The listener has been removed.
     fn leadership_ended(&self);
+
+    /// Why delivery waits for an operator, if it does and this listener belongs to `group`.
+    fn stall_of(&self, group: &str) -> Option<String>;
 }
 
 #[derive(Default)]
@@ -21,6 +24,10 @@ impl Listeners {
 
     pub(in crate::shard) fn remove(&self, listener: &dyn Listener) {
         self.0.borrow_mut().retain(|it| !std::ptr::addr_eq(Rc::as_ptr(it), listener));
+    }
+
+    pub(in crate::shard) fn stall_of(&self, group: &str) -> Option<String> {
+        self.0.borrow().iter().find_map(|it| it.stall_of(group))
     }
 
     pub(super) fn log_moved(&self) {

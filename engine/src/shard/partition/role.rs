@@ -95,8 +95,9 @@ impl<E: Env> Partition<E> {
 
     /// Follows the jump of the leader epoch on a single node, which has no roles to do that.
     pub(in crate::shard) fn raise_epoch_if_alone(&self, epoch: LeaderEpoch) {
-        if !self.is_replicated() {
-            self.epoch.set(epoch.max(self.epoch()));
+        if !self.is_replicated() && epoch > self.epoch() {
+            self.epoch.set(epoch);
+            self.listeners.end_leadership();
         }
     }
 

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     group::share::{
-        Opened, Snapshot, StateError, Token,
+        EpochStarts, Opened, Snapshot, StateError, Token,
         call::{Open, Save},
     },
     io::{Env, race},
@@ -41,9 +41,10 @@ impl<E: Env> ShareStates<E> {
         group: &str,
         partition: TopicPartition,
         leader_epoch: LeaderEpoch,
+        epochs: Option<EpochStarts>,
     ) -> Result<Opened, StateError> {
         let target = coordinator_in(&self.context.image(), group).ok_or(StateError::NoGroup)?;
-        let body = Body::Open { group: group.to_owned(), partition, leader_epoch };
+        let body = Body::Open { group: group.to_owned(), partition, leader_epoch, epochs };
         match self.send(target, body).await? {
             StateResponse::Opened(opened) => Ok(opened),
             _ => Err(StateError::Unavailable),
@@ -75,11 +76,15 @@ impl<E: Env> ShareStates<E> {
         self.send_save(Save { group, partition, token, number: 0, snapshot: None }).await
     }
 
-    /// The log start and the high watermark of a partition on any node, for a share group's lag.
-    /// `None` if its leader does not respond.
-    pub(super) async fn log_bounds(&self, partition: TopicPartition) -> Option<(Offset, Offset)> {
-        match self.send(partition, Body::Bounds).await {
-            Ok(StateResponse::Bounds(start, end)) => Some((start, end)),
+    /// The log start and the high watermark of a partition on any node, and why delivery to `group`
+    /// has stalled there. `None` if its leader does not respond.
+    pub(super) async fn log_bounds(
+        &self,
+        partition: TopicPartition,
+        group: Option<&str>,
+    ) -> Option<(Offset, Offset, Option<String>)> {
+        match self.send(partition, Body::Bounds(group.map(str::to_owned))).await {
+            Ok(StateResponse::Bounds(start, end, stall)) => Some((start, end, stall)),
             _ => None,
         }
     }
@@ -118,9 +123,9 @@ impl<E: Env> Request<E> for StateRequest {
 
     async fn serve(self, shard: Shard<E>) -> StateResponse {
         let served = match self.body {
-            Body::Open { group, partition, leader_epoch } => {
+            Body::Open { group, partition, leader_epoch, epochs } => {
                 let token = Token(shard.env().next_u64().max(1));
-                let open = Open { group, partition, leader_epoch, token };
+                let open = Open { group, partition, leader_epoch, token, epochs };
                 let opened = shard.ask_groups_of(self.target, open).await;
                 opened.ok().map(|it| it.map(StateResponse::Opened))
             }
@@ -128,13 +133,16 @@ impl<E: Env> Request<E> for StateRequest {
                 let saved = shard.ask_groups_of(self.target, save).await;
                 saved.ok().map(|it| it.map(|()| StateResponse::Saved))
             }
-            Body::Bounds => shard.find(self.target).filter(|it| it.leads()).map(|partition| {
-                let offsets = partition.log().offsets();
-                Ok(StateResponse::Bounds(
-                    partition.readable_start().unwrap_or_default(),
-                    offsets.high_watermark(),
-                ))
-            }),
+            Body::Bounds(group) => {
+                shard.find(self.target).filter(|it| it.leads()).map(|partition| {
+                    let offsets = partition.log().offsets();
+                    Ok(StateResponse::Bounds(
+                        partition.readable_start().unwrap_or_default(),
+                        offsets.high_watermark(),
+                        group.and_then(|group| partition.listeners.stall_of(&group)),
+                    ))
+                })
+            }
         };
         served.unwrap_or(Err(StateError::Unavailable)).unwrap_or_else(StateResponse::Failed)
     }

@@ -1,9 +1,11 @@
 //! The requests between a partition's leader and a share group's coordinator, which may be on
 //! different nodes. docs/format-peer.md has the bytes.
+//!
+//! The optional fields are at the end of their messages, where release 0.3.0 ignores them.
 
 use crate::{
     coordination::record::{Reader, RecordError, Writer},
-    group::share::{Opened, Snapshot, StateError, Token, call::Save},
+    group::share::{EpochStarts, Opened, Snapshot, StateError, Token, call::Save},
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
@@ -29,18 +31,24 @@ pub(in crate::shard) struct StateRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Body {
     /// To a coordinator.
-    Open { group: String, partition: TopicPartition, leader_epoch: LeaderEpoch },
+    Open {
+        group: String,
+        partition: TopicPartition,
+        leader_epoch: LeaderEpoch,
+        epochs: Option<EpochStarts>,
+    },
     /// To a coordinator.
     Save(Save),
-    /// To the leader of any partition: its log start and high watermark.
-    Bounds,
+    /// To the leader of any partition: its log start and high watermark, and why delivery to this
+    /// group has stalled.
+    Bounds(Option<String>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::shard) enum StateResponse {
     Opened(Opened),
     Saved,
-    Bounds(Offset, Offset),
+    Bounds(Offset, Offset, Option<String>),
     Failed(StateError),
 }
 
@@ -49,14 +57,15 @@ impl StateRequest {
         let mut out = Writer::new(match self.body {
             Body::Open { .. } => OPEN,
             Body::Save(_) => SAVE,
-            Body::Bounds => BOUNDS,
+            Body::Bounds(_) => BOUNDS,
         });
         out.partition(self.target);
         match &self.body {
-            Body::Open { group, partition, leader_epoch } => {
+            Body::Open { group, partition, leader_epoch, epochs } => {
                 out.string(group);
                 out.partition(*partition);
                 out.i32(leader_epoch.0);
+                epochs.iter().for_each(|it| it.write(&mut out));
             }
             Body::Save(save) => {
                 out.string(&save.group);
@@ -65,7 +74,7 @@ impl StateRequest {
                 out.i64(save.number.cast_signed());
                 Snapshot::write(save.snapshot.as_ref(), &mut out);
             }
-            Body::Bounds => {}
+            Body::Bounds(group) => group.iter().for_each(|it| out.string(it)),
         }
         out.finish()
     }
@@ -78,6 +87,7 @@ impl StateRequest {
                 group: from.string()?.to_owned(),
                 partition: from.partition()?,
                 leader_epoch: LeaderEpoch(from.i32()?),
+                epochs: EpochStarts::read(&mut from).ok(),
             },
             SAVE => Body::Save(Save {
                 group: from.string()?.to_owned(),
@@ -86,7 +96,7 @@ impl StateRequest {
                 number: from.i64()?.cast_unsigned(),
                 snapshot: Snapshot::read(&mut from)?,
             }),
-            BOUNDS => Body::Bounds,
+            BOUNDS => Body::Bounds(from.string().ok().map(str::to_owned)),
             _ => return Err(RecordError),
         };
         Ok(Self { target, body })
@@ -106,9 +116,10 @@ impl StateResponse {
                 out.i64(token.0.cast_signed());
                 Snapshot::write(snapshot.as_ref(), &mut out);
             }
-            Self::Bounds(start, end) => {
+            Self::Bounds(start, end, stall) => {
                 out.i64(start.0);
                 out.i64(end.0);
+                stall.iter().for_each(|it| out.string(it));
             }
             Self::Saved | Self::Failed(_) => {}
         }
@@ -123,7 +134,11 @@ impl StateResponse {
                 snapshot: Snapshot::read(&mut from)?,
             }),
             SAVE => Self::Saved,
-            BOUNDS => Self::Bounds(Offset(from.i64()?), Offset(from.i64()?)),
+            BOUNDS => Self::Bounds(
+                Offset(from.i64()?),
+                Offset(from.i64()?),
+                from.string().ok().map(str::to_owned),
+            ),
             code => Self::Failed(ERRORS.iter().find(|it| it.0 == code).ok_or(RecordError)?.1),
         })
     }
@@ -144,15 +159,19 @@ mod tests {
         let snapshot = Some(Snapshot { start: Offset(7), runs });
         let opened = StateResponse::Opened(Opened { token, snapshot: snapshot.clone() });
         let save = Body::Save(Save { group: "g".into(), partition, token, number: 4, snapshot });
-        let open = Body::Open { group: "g".into(), partition, leader_epoch: LeaderEpoch(5) };
+        let leader_epoch = LeaderEpoch(5);
+        let opens = [None, Some(EpochStarts(vec![(leader_epoch, Offset(3))]))]
+            .map(|epochs| Body::Open { group: "g".into(), partition, leader_epoch, epochs });
+        let texts = [None, Some("g".to_owned())];
         let mut all = Vec::new();
-        for body in [open, save, Body::Bounds] {
+        for body in opens.into_iter().chain([save]).chain(texts.clone().map(Body::Bounds)) {
             let request = StateRequest { target: partition, body };
             all.push(request.encode());
             assert_eq!(StateRequest::decode(&request.encode()), Ok(request));
         }
-        let responses = [opened, StateResponse::Saved, StateResponse::Bounds(Offset(1), Offset(2))];
-        for response in responses.into_iter().chain(ERRORS.map(|it| StateResponse::Failed(it.1))) {
+        let bounds = texts.map(|stall| StateResponse::Bounds(Offset(1), Offset(2), stall));
+        let responses = [opened, StateResponse::Saved].into_iter().chain(bounds);
+        for response in responses.chain(ERRORS.map(|it| StateResponse::Failed(it.1))) {
             all.push(response.encode());
             assert_eq!(StateResponse::decode(&response.encode()), Ok(response));
         }

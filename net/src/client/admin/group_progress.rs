@@ -10,6 +10,7 @@ use crate::{
         error::{ClientError, Result},
         group::{Committed, Offsets},
     },
+    wire::queues,
     wire::typed::{
         alter_share_group_offsets::{
             AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
@@ -30,6 +31,7 @@ pub struct GroupProgress {
     offsets: Offsets,
     /// The lag that the broker reports, if this is a share group.
     share_lags: Option<BTreeMap<(Arc<str>, i32), i64>>,
+    stalls: BTreeMap<(Arc<str>, i32), String>,
 }
 
 impl GroupProgress {
@@ -37,6 +39,13 @@ impl GroupProgress {
     #[must_use]
     pub fn offsets(&self) -> &Offsets {
         &self.offsets
+    }
+
+    /// The partitions in which a share group waits for an operator, each with the cause. Only
+    /// Millrace 0.4.0 and later report them.
+    #[must_use]
+    pub fn stalls(&self) -> &BTreeMap<(Arc<str>, i32), String> {
+        &self.stalls
     }
 
     /// The lag in a partition whose high watermark is `end`, if it is known. A share group's lag
@@ -58,13 +67,18 @@ impl Admin {
     /// # Errors
     /// The broker's error for the group. A partition with an error has no lag.
     pub fn group_progress(&mut self, id: &str, kind: GroupKind) -> Result<GroupProgress> {
+        let mut stalls = BTreeMap::new();
         if kind != GroupKind::Share {
-            return Ok(GroupProgress { offsets: self.group_offsets(id)?, share_lags: None });
+            return Ok(GroupProgress {
+                offsets: self.group_offsets(id)?,
+                share_lags: None,
+                stalls,
+            });
         }
         let mut group = DescribeShareGroupOffsetsRequestGroup::default();
         (group.group_id, group.topics) = (id.into(), None);
         let mut request = DescribeShareGroupOffsetsRequest::default();
-        request.groups = vec![group];
+        (request.groups, request.unknown_tagged_fields) = (vec![group], queues::asking());
         let topics = self.at_coordinator(id, |links, node_id, deadline| {
             let response = links.call_node(node_id, &request, deadline)?;
             let group = response.groups.into_iter().next().ok_or_else(|| missing("the group"))?;
@@ -80,11 +94,13 @@ impl Admin {
                 let key = (name.clone(), it.partition_index);
                 let mut start = Committed::at(it.start_offset);
                 start.leader_epoch = it.leader_epoch;
+                let stall = queues::decode_cause(&it.unknown_tagged_fields);
+                stalls.extend(stall.map(|cause| (key.clone(), cause)));
                 lags.extend((it.lag >= 0).then(|| (key.clone(), it.lag)));
                 offsets.extend((it.start_offset >= 0).then_some((key, start)));
             }
         }
-        Ok(GroupProgress { offsets, share_lags: Some(lags) })
+        Ok(GroupProgress { offsets, share_lags: Some(lags), stalls })
     }
 
     /// Sets start offsets of an inactive share group, and creates the group if needed. The group
@@ -159,7 +175,7 @@ mod tests {
         let key = (Arc::<str>::from("t"), 0);
         let lag = |offset: Option<i64>, end| {
             let offsets = offset.map(|it| (key.clone(), Committed::at(it))).into_iter().collect();
-            GroupProgress { offsets, share_lags: None }.lag(&key, end)
+            GroupProgress { offsets, share_lags: None, stalls: BTreeMap::new() }.lag(&key, end)
         };
         assert_eq!((lag(Some(3), Some(10)), lag(Some(12), Some(10))), (Some(7), Some(0)));
         assert_eq!((lag(None, Some(10)), lag(Some(3), None)), (None, None));

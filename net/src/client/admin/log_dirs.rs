@@ -1,6 +1,6 @@
 //! What lies where on the brokers' disks (KIP-113), and how much room there is (KIP-827).
 
-use millrace_engine::types::{SetAsideUsage, TierStatus};
+use millrace_engine::types::{SetAsideUsage, StalledQueue, TierStatus};
 
 use super::{Admin, checked, missing, records::leader_of};
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
             DescribeLogDirsTopic,
         },
     },
-    wire::{set_aside, tier_status},
+    wire::{queues, set_aside, tier_status},
 };
 
 /// One directory of a broker's `log.dirs`.
@@ -97,6 +97,21 @@ impl Admin {
             let response = links.call_node(node_id, &request, deadline)?;
             checked(response.error_code, None)?;
             Ok(tier_status::decode(&response.unknown_tagged_fields))
+        })
+    }
+
+    /// Up to 20 partitions of the broker `node_id` in which a share group waits for an operator.
+    /// Kafka, and Millrace before 0.4.0, report none.
+    ///
+    /// # Errors
+    /// As [`Admin::set_aside_usage`].
+    pub fn stalled_queues(&mut self, node_id: i32) -> Result<Vec<StalledQueue>> {
+        let mut request = DescribeLogDirsRequest::default();
+        (request.topics, request.unknown_tagged_fields) = (Some(Vec::new()), queues::asking());
+        self.call(|links, deadline| {
+            let response = links.call_node(node_id, &request, deadline)?;
+            checked(response.error_code, None)?;
+            Ok(queues::decode_stalls(&response.unknown_tagged_fields))
         })
     }
 

@@ -26,6 +26,9 @@ pub struct ShareConfig {
     pub limits_records: bool,
     /// `check.crcs`: verify each batch before its records are returned.
     pub check_crcs: bool,
+    /// Keeps a record in the queue if this consumer releases it at the delivery limit, or lets its
+    /// lock expire. Kafka, and Millrace before 0.4.0, ignore this.
+    pub spares_last_attempts: bool,
 }
 
 impl ShareConfig {
@@ -41,6 +44,7 @@ impl ShareConfig {
             max_poll_records: 500,
             limits_records: false,
             check_crcs: true,
+            spares_last_attempts: false,
         }
     }
 

@@ -26,7 +26,7 @@ use crate::{
         link::Link,
     },
     wire::{
-        Request,
+        Request, queues,
         typed::{
             StrBytes,
             share_acknowledge::{self, ShareAcknowledgeRequest},
@@ -160,6 +160,9 @@ impl Session {
         request.max_records = config.max_poll_records;
         request.batch_size = config.max_poll_records;
         request.share_acquire_mode = config.limits_records.into();
+        if config.spares_last_attempts && self.epoch == 0 {
+            request.unknown_tagged_fields = queues::asking();
+        }
         let mut ids = Vec::from_iter(wanted.keys().copied());
         ids.retain(|id| !self.fetching.contains_key(id) || self.unsent.contains_key(id));
         request.topics = topics!(share_fetch, FetchTopic, FetchPartition, ids, self.unsent);

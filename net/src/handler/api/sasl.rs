@@ -7,7 +7,7 @@ use crate::{
     limits::SASL_SESSION_MAX_MS,
     security::{
         HandshakeError,
-        scram::{ScramCredential, ScramMechanism},
+        scram::{ScramCredential, ScramMechanism, stored_or_decoy},
     },
     wire::{
         ErrorCode,
@@ -74,7 +74,7 @@ pub(in crate::handler) fn response_to(step: Step) -> SaslAuthenticateResponse {
 /// Takes one SASL message.
 pub(crate) async fn step(broker: &Broker, peer: &Peer, message: Vec<u8>) -> Step {
     let image = broker.image();
-    let users = move |user: &str, hash| image.scram_credential(user, hash).cloned();
+    let users = move |user: &str, hash| stored_or_decoy(&image, user, hash);
     step_with(broker.shard.env(), &broker.logins, peer, message, users).await
 }
 

@@ -33,6 +33,11 @@ use crate::{
     },
 };
 
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
+/// The operation of IncrementalAlterConfigs that removes a setting.
+const DELETE: i8 = 1;
+
 /// All settings but those of topics and groups belong to the cluster.
 fn decide(check: &Check<'_>, resource_type: i8, name: &str) -> Result<(), ErrorCode> {
     match resource_type {
@@ -52,12 +57,41 @@ fn decide_changes(check: &Check<'_>, resource: &IncrementalResource) -> Result<(
             return Ok(());
         }
     }
-    decide(check, resource.resource_type, &resource.resource_name)
+    decide(check, resource.resource_type, &resource.resource_name)?;
+    let configs = resource.configs.iter().filter(|_| resource.resource_type == GROUP);
+    let mut sets = configs.filter(|it| it.config_operation != DELETE);
+    sets.try_for_each(|it| {
+        decide_group_setting(check, &resource.resource_name, &it.name, it.value.as_deref())
+    })
+}
+
+/// The broker writes dead letters itself, and may create their topic. So the user who names a new
+/// one needs the permissions to do the same.
+fn decide_group_setting(
+    check: &Check<'_>,
+    group: &str,
+    name: &str,
+    value: Option<&str>,
+) -> Result<(), ErrorCode> {
+    let topic = value.map(str::trim).filter(|it| name == DEAD_LETTER_TOPIC && !it.is_empty());
+    let Some(topic) = topic else { return Ok(()) };
+    let settings = check.image.share_settings(group);
+    if settings.dead_letter_topic.as_deref() == Some(topic) {
+        return Ok(());
+    }
+    check.topic(Operation::Write, topic)?;
+    let needs_create = settings.creates_dead_letter_topic
+        && check.image.topic(topic).is_none()
+        && !check.guard.allows(Operation::Create, Resource::CLUSTER);
+    if needs_create { check.topic(Operation::Create, topic) } else { Ok(()) }
 }
 
 /// A replacement changes only those lists of [`NodeStates`] that it names.
 fn decide_replacement(check: &Check<'_>, resource: &AlterConfigsResource) -> Result<(), ErrorCode> {
     decide(check, resource.resource_type, &resource.resource_name)?;
+    for it in resource.configs.iter().filter(|_| resource.resource_type == GROUP) {
+        decide_group_setting(check, &resource.resource_name, &it.name, it.value.as_deref())?;
+    }
     let before = &check.image.config().dynamic().all;
     let changes_lists = resource.resource_type == BROKER
         && resource.resource_name.is_empty()

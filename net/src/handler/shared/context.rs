@@ -14,7 +14,7 @@ use millrace_engine::{
     config::BrokerConfig,
     io::{Clock, runtime::RealEnv},
     meta::{Image, MetaHandle},
-    shard::Shard,
+    shard::{DownloadBudget, Shard},
 };
 
 use super::{
@@ -67,6 +67,8 @@ pub struct Broker {
     pub recorder: Rc<Recorder>,
     /// The dead-letter topics that this shard has lately tried to create.
     pub(crate) dead_letter_topics: RefCell<BTreeSet<String>>,
+    /// Memory for records from the bucket in share responses that have not been sent.
+    pub(crate) share_downloads: DownloadBudget,
     /// What each listener asks of its clients, in the order of `listeners`.
     pub(crate) listeners: Vec<Arc<ListenerSecurity>>,
     /// Runs the steps of TLS handshakes and SASL logins.
@@ -105,7 +107,7 @@ pub struct Peer {
     /// Whether it has asked for topics to be deleted; clones share it.
     pub(in crate::handler) has_deleted_topics: Rc<Cell<bool>>,
     /// Its share sessions, which end with the last clone.
-    pub(in crate::handler) share_sessions: Rc<ShareSessions>,
+    pub(crate) share_sessions: Rc<ShareSessions>,
 }
 
 impl Peer {

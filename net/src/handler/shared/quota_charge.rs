@@ -201,6 +201,11 @@ impl QuotaCharge {
         told(delay_ms)
     }
 
+    /// Whether the client is over its quota for bytes before this request is charged.
+    pub(in crate::handler) fn is_exceeded(&self, broker: &Broker) -> bool {
+        self.bytes.as_ref().is_some_and(|account| broker.shard.estimate(account, 0.0) > 0)
+    }
+
     /// The largest Fetch response that the quota can ever allow at once.
     pub fn most_bytes(&self, broker: &Broker) -> usize {
         let burst = self.bytes.as_ref().map(|account| broker.shard.burst(account));

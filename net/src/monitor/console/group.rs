@@ -28,6 +28,7 @@ struct Row<'a> {
     committed: Option<i64>,
     end: Option<i64>,
     lag: Option<i64>,
+    stall: Option<&'a String>,
     /// Only a share group has more than one.
     members: &'a [&'a GroupMember],
 }
@@ -67,10 +68,11 @@ pub(super) fn describe(
         committed: offsets.get(partition).map(|it| it.offset).filter(|offset| *offset >= 0),
         end: ends.get(partition).map(|(end, _)| *end),
         lag: progress.lag(partition, ends.get(partition).map(|(end, _)| *end)),
+        stall: progress.stalls().get(partition),
         members: owners.get(partition).map(Vec::as_slice).unwrap_or_default(),
     };
     let mut rows: Vec<_> = partitions.iter().map(row).collect();
-    rows.lean_sort_by_key(|row| Reverse(row.lag));
+    rows.lean_sort_by_key(|row| Reverse((row.stall.is_some(), row.lag)));
     let uncommitted = rows.iter().filter(|it| !it.members.is_empty() && it.committed.is_none());
     Ok(json!({
         "type": details.kind.name(),
@@ -91,6 +93,7 @@ fn partition(row: &Row<'_>) -> Value {
         "committed": row.committed,
         "end": row.end,
         "lag": row.lag,
+        "stall": row.stall,
         "members": row.members.len(),
         "memberId": row.members.first().map(|it| cut(&it.member_id)),
         "clientId": row.members.first().map(|it| cut(&it.client_id)),

@@ -43,7 +43,7 @@ pub(super) fn settings(viewer: &Viewer, name: &str) -> Result<Value> {
 
 /// The ACLs whose principal or resource name contains `filter`.
 pub(super) fn acls(viewer: &Viewer, filter: &str, page: usize) -> Result<Value> {
-    viewer.require(Operation::Describe, Resource::CLUSTER)?;
+    viewer.require_cluster()?;
     let (image, all) = (viewer.image(), Filter::default());
     let is_wanted = |acl: &Acl| acl.name.contains(filter) || acl.entry.principal.contains(filter);
     let rows: Vec<_> = image.acls().matching(&all).filter(is_wanted).collect();
@@ -77,7 +77,6 @@ pub(super) fn subscriptions(viewer: &Viewer, page: usize) -> Result<Value> {
 }
 
 /// The partitions that are being reassigned, with the bytes that their new replicas have copied.
-/// Kafka asks for Describe on the cluster here, which every user of the console has.
 pub(super) fn reassignments(image: &Image, sample: Option<&Sample>, page: usize) -> Value {
     let mut rows: Vec<(&Topic, i32, &PartitionState)> = Vec::new();
     for topic in image.topics() {

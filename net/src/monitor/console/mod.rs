@@ -48,10 +48,13 @@ const SUBSCRIPTIONS: &str = "/console/subscriptions";
 const TRANSACTIONS: &str = "/console/transactions";
 const OFFSETS: &str = "/console/offsets";
 const RECORDS: &str = "/console/records";
+const DOWNLOAD: &str = "/console/download";
 
 /// The console of one node.
 pub(super) struct Console {
     access: Access,
+    /// Whether `/metrics` is served only under the names that [`Access::Local`] allows.
+    has_local_metrics: bool,
     shows_records: bool,
     is_broker: bool,
     /// It is set once the node serves clients. The error says why it cannot be a client itself.
@@ -64,6 +67,8 @@ impl Console {
     pub(super) fn new(config: &BrokerConfig, listener: Option<SocketAddr>) -> Self {
         Self {
             access: Access::new(config.metrics.console, listener),
+            has_local_metrics: config.metrics.console != Some(true)
+                && Access::new(None, listener) == Access::Local,
             shows_records: config.console_shows_records(),
             is_broker: config.cluster.is_broker,
             workers: OnceLock::new(),
@@ -79,9 +84,30 @@ impl Console {
     pub(super) fn is_private(&self, path: &str) -> bool {
         match path {
             ACLS | GROUP | SETTINGS | SUBSCRIPTIONS | TRANSACTIONS => self.is_on(),
-            OFFSETS | RECORDS => self.is_on() && self.shows_records,
+            OFFSETS | RECORDS | DOWNLOAD => self.is_on() && self.shows_records,
             _ => false,
         }
+    }
+
+    /// The refusal of a request for `/metrics`, which has the names of all topics and groups. A
+    /// request without a `Host` header is from no browser.
+    pub(super) fn refuse_metrics(
+        &self,
+        request: &Request<'_>,
+        viewer: Option<&Viewer>,
+    ) -> Option<Response> {
+        let host = request.host();
+        let checked = match viewer.filter(|it| it.has_logged_in()) {
+            Some(viewer) => viewer.require_cluster().map(drop),
+            None if self.has_local_metrics && !host.is_empty() && !is_local_name(host) => {
+                Err(Refusal::forbidden(
+                    "Scrape this loopback listener as localhost or by its IP address. For other \
+                     names, bind it to another address, or set millrace.console.enable=true.",
+                ))
+            }
+            None => Ok(()),
+        };
+        checked.err().map(Response::from)
     }
 
     /// The node serves clients, and can be one.
@@ -116,12 +142,12 @@ impl Console {
         }
         let (name, page) = name_and_page(request);
         let sample = self.traffic.latest();
-        let sample = sample.as_deref();
+        let (sample, user) = (sample.as_deref(), viewer.as_ref());
         let json = match request.path() {
-            "/console/overview" => overview::of(view),
-            "/console/topics" => tables::topics(view, sample, &name, page),
-            "/console/partitions" => tables::partitions(view, viewer.as_ref(), sample, &name, page),
-            "/console/groups" => tables::groups(view, &name, page),
+            "/console/overview" => overview::of(view, user),
+            "/console/topics" => tables::topics(view, user, sample, &name, page),
+            "/console/partitions" => tables::partitions(view, user, sample, &name, page)?,
+            "/console/groups" => tables::groups(view, user, &name, page),
             _ => return self.route_details(request, viewer),
         };
         Ok(as_response(Ok(json)).into())
@@ -146,10 +172,16 @@ impl Console {
             SUBSCRIPTIONS => metadata::subscriptions(&admitted()?, page),
             ACLS => metadata::acls(&admitted()?, &name, page),
             "/console/reassignments" => {
-                let sample = self.traffic.latest();
-                Ok(metadata::reassignments(admitted()?.image(), sample.as_deref(), page))
+                let (viewer, sample) = (admitted()?, self.traffic.latest());
+                Ok(metadata::reassignments(
+                    viewer.require_cluster()?.image(),
+                    sample.as_deref(),
+                    page,
+                ))
             }
-            "/console/traffic" => Ok(self.traffic.watch(admitted()?.image(), self.workers().ok())),
+            "/console/traffic" => {
+                Ok(self.traffic.watch(admitted()?.require_cluster()?.image(), self.workers().ok()))
+            }
             GROUP => {
                 let viewer = admitted()?;
                 let pages = (page, request.parameter("memberPage").parse().unwrap_or(0));
@@ -159,28 +191,45 @@ impl Console {
                 let viewer = admitted()?;
                 return self.later(move |admin| transactions::open(admin, &viewer, page));
             }
-            OFFSETS => {
-                let lookup = records::Lookup::new(self.readable(request, &admitted()?)?, request)?;
-                return self.later(move |admin| lookup.run(admin));
-            }
-            RECORDS => {
-                let scan = records::Scan::new(self.readable(request, &admitted()?)?, request)?;
-                return self.later(move |admin| scan.run(admin));
-            }
+            OFFSETS | RECORDS | DOWNLOAD => return self.route_records(request, &admitted()?),
             _ => Err(Refusal::not_found("Try /, /metrics, /livez or /readyz.")),
         };
         Ok(as_response(json).into())
     }
 
-    /// The topic that `request` names, if `viewer` may read its records.
-    fn readable(&self, request: &Request<'_>, viewer: &Viewer) -> Result<records::Source> {
+    fn route_records(&self, request: &Request<'_>, viewer: &Viewer) -> Result<Reply> {
         if !self.shows_records {
             return Err(Refusal::forbidden(
                 "This node does not show records. To change that, set \
                  millrace.console.records.enable=true.",
             ));
         }
-        records::Source::new(viewer, request)
+        // This node reads from the others as a node, so their ACLs would not apply to the user.
+        let image = viewer.image();
+        if image.is_replicated()
+            && image.config().security.authorizer.is_none()
+            && image.acls().count() > 0
+        {
+            return Err(Refusal::forbidden(
+                "The cluster has ACLs that this node does not enforce, so it shows no records. \
+                 Set authorizer.class.name on it.",
+            ));
+        }
+        let source = records::Source::new(viewer, request)?;
+        match request.path() {
+            OFFSETS => {
+                let lookup = records::Lookup::new(source, request)?;
+                self.later(move |admin| lookup.run(admin))
+            }
+            DOWNLOAD => {
+                let scan = records::Scan::of_one_record(source, request)?;
+                self.respond_later(move |admin| scan.download(admin).map(Response::attachment))
+            }
+            _ => {
+                let scan = records::Scan::new(source, request)?;
+                self.later(move |admin| scan.run(admin))
+            }
+        }
     }
 
     fn workers(&self) -> Result<&Workers> {
@@ -191,15 +240,23 @@ impl Console {
         }
     }
 
-    /// Has a worker compute the response.
+    /// Has a worker compute the JSON of the response.
     fn later(
         &self,
         work: impl FnOnce(&mut Admin) -> Result<Value> + Send + 'static,
     ) -> Result<Reply> {
+        self.respond_later(move |admin| Ok(as_response(work(admin))))
+    }
+
+    fn respond_later(
+        &self,
+        work: impl FnOnce(&mut Admin) -> Result<Response> + Send + 'static,
+    ) -> Result<Reply> {
         let (promise, reply) = Reply::later();
         self.workers()?.submit(Box::new(move |connection| {
             if !promise.is_abandoned() {
-                promise.keep(as_response(connection.admin().map_err(Refusal::from).and_then(work)));
+                let response = connection.admin().map_err(Refusal::from).and_then(work);
+                promise.keep(response.unwrap_or_else(Response::from));
             }
         }))?;
         Ok(reply)

@@ -8,6 +8,7 @@ use millrace_engine::{
 };
 use serde_json::{Value, json};
 
+use super::Viewer;
 use crate::monitor::{
     collector::{Point, ShardState},
     process,
@@ -18,7 +19,11 @@ use crate::monitor::{
 /// A node that is only a controller counts as offline after this long without a heartbeat.
 const SILENCE_MAX_MS: u64 = 2_000;
 
-pub(super) fn of(view: &View<'_>) -> Value {
+/// A user who may not describe the cluster learns only that.
+pub(super) fn of(view: &View<'_>, viewer: Option<&Viewer>) -> Value {
+    if let Some(viewer) = viewer.filter(|it| !it.sees_cluster()) {
+        return json!({ "restrictedUser": viewer.user() });
+    }
     let all = view.census().cluster;
     json!({
         "version": env!("CARGO_PKG_VERSION"),

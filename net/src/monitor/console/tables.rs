@@ -9,11 +9,11 @@ use millrace_engine::{
 };
 use serde_json::{Value, json};
 
-use super::{Viewer, traffic::Sample};
+use super::{Viewer, refusal::Result, traffic::Sample};
 use crate::{
     limits::{CONSOLE_ROWS, GROUP_LABEL_BYTES_MAX},
     monitor::{
-        lag::{GroupLag, coordinator},
+        lag::{GroupLag, TopicLag, coordinator},
         view::{PartitionCounts, View},
     },
 };
@@ -42,14 +42,26 @@ fn urgency(counts: &PartitionCounts) -> Reverse<[bool; 3]> {
     Reverse([counts.offline, counts.under_min_isr, counts.under_replicated].map(|it| it > 0))
 }
 
-/// The topics whose name contains `filter`.
-pub(super) fn topics(view: &View<'_>, sample: Option<&Sample>, filter: &str, page: usize) -> Value {
+/// There is no viewer only while there is no metadata, and so nothing to list.
+fn sees(viewer: Option<&Viewer>, kind: ResourceType, name: &str) -> bool {
+    viewer.is_some_and(|it| it.sees(kind, name))
+}
+
+/// The topics whose name contains `filter`, and that the user may see.
+pub(super) fn topics(
+    view: &View<'_>,
+    viewer: Option<&Viewer>,
+    sample: Option<&Sample>,
+    filter: &str,
+    page: usize,
+) -> Value {
     let count = |topic: &Topic| {
         let mut counts = PartitionCounts::default();
         topic.partitions.iter().for_each(|state| counts.add(topic, state));
         counts
     };
     let matching = view.topics().filter(|topic| topic.name.contains(filter));
+    let matching = matching.filter(|topic| sees(viewer, ResourceType::Topic, &topic.name));
     let mut rows: Vec<_> = matching.map(|topic| (topic, count(topic))).collect();
     rows.lean_sort_by_key(|(topic, counts)| (urgency(counts), topic.name.starts_with("__")));
     let (sizes, tiers, rates) = (view.sizes(), view.tier_sizes(), view.collector.rates());
@@ -88,11 +100,14 @@ pub(super) fn partitions(
     sample: Option<&Sample>,
     name: &str,
     page: usize,
-) -> Value {
+) -> Result<Value> {
+    let resource = ResourceType::Topic.named(name);
+    if let Some(viewer) = viewer.filter(|it| !it.sees_cluster()) {
+        viewer.require(Operation::Describe, resource)?;
+    }
     let topic = view.image.and_then(|image| image.topic(name));
-    let may_describe =
-        |it: &Viewer| it.allows(Operation::Describe, ResourceType::Topic.named(name));
-    let sample = sample.filter(|_| viewer.is_some_and(may_describe));
+    let may_describe = viewer.is_some_and(|it| it.allows(Operation::Describe, resource));
+    let sample = sample.filter(|_| may_describe);
     let mut rows: Vec<(i32, &PartitionState, PartitionCounts)> = Vec::new();
     let (mut logs, mut remote_sizes) = (BTreeMap::new(), BTreeMap::new());
     if let Some(topic) = topic {
@@ -105,9 +120,10 @@ pub(super) fn partitions(
     }
     rows.lean_sort_by_key(|(_, _, counts)| urgency(counts));
     let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
-    paged(&rows, page, |(index, state, counts)| {
+    Ok(paged(&rows, page, |(index, state, counts)| {
         let sampled = sample.zip(topic).and_then(|(sample, topic)| sample.log(topic.id, *index));
         let size_bytes = logs.get(index).map(|log| log.size_bytes);
+        let end = logs.get(index).filter(|_| may_describe).map(|log| log.end.0);
         json!({
             "index": index,
             "leader": state.leader.0,
@@ -118,35 +134,42 @@ pub(super) fn partitions(
             "underMinIsr": counts.under_min_isr,
             "underReplicated": counts.under_replicated,
             "reassigning": counts.reassigning,
-            "endOffset": logs.get(index).map(|log| log.end.0).or_else(|| sampled?.end()),
+            "endOffset": end.or_else(|| sampled?.end()),
             "sizeBytes": size_bytes.or_else(|| sampled?.size_on(state.leader)),
             "remote": topic.is_some_and(|topic| view.is_tiered(topic)).then(|| {
                 json!({ "sizeBytes": remote_sizes.get(index) })
             }),
         })
-    })
+    }))
 }
 
-/// The groups whose ID contains `filter`. It is `null` if this node measures no lag.
-pub(super) fn groups(view: &View<'_>, filter: &str, page: usize) -> Value {
+/// The groups whose ID contains `filter`, as far as the user may see them and their topics. It is
+/// `null` if this node measures no lag.
+pub(super) fn groups(view: &View<'_>, viewer: Option<&Viewer>, filter: &str, page: usize) -> Value {
     let Some(watch) = view.lag else { return Value::Null };
     watch.watch_cluster();
     let measurement = watch.latest();
-    let records = |group: &GroupLag| group.topics.iter().map(|it| it.records).sum::<u64>();
-    let mut rows: Vec<_> = measurement.groups.iter().filter(|it| it.id.contains(filter)).collect();
-    rows.sort_by_cached_key(|group| Reverse(records(group)));
-    let mut table = paged(&rows, page, |group| {
-        let topics = group.topics.iter().take(TOPICS_PER_GROUP).map(|it| &*it.topic);
+    let is_shown =
+        |it: &&GroupLag| it.id.contains(filter) && sees(viewer, ResourceType::Group, &it.id);
+    let is_visible = |it: &&TopicLag| sees(viewer, ResourceType::Topic, &it.topic);
+    let rows = measurement.groups.iter().filter(is_shown);
+    let mut rows: Vec<(_, Vec<_>)> =
+        rows.map(|it| (it, it.topics.iter().filter(is_visible).collect())).collect();
+    let records = |lags: &[&TopicLag]| lags.iter().map(|it| it.records).sum::<u64>();
+    rows.sort_by_cached_key(|(group, lags)| Reverse((group.is_stalled, records(lags))));
+    let mut table = paged(&rows, page, |(group, lags)| {
+        let topics = lags.iter().take(TOPICS_PER_GROUP).map(|it| &*it.topic);
         json!({
             "id": &group.id[..group.id.floor_char_boundary(GROUP_LABEL_BYTES_MAX)],
             "type": group.kind.name(),
             "state": group.state,
+            "isStalled": group.is_stalled,
             "members": group.members,
             "coordinator": view.image.and_then(|it| coordinator(it, &group.id)).map(|it| it.0),
             "topics": topics.collect::<Vec<_>>(),
-            "topicCount": group.topics.len(),
-            "lagRecords": (!group.topics.is_empty()).then(|| records(group)),
-            "lagSeconds": group.topics.iter().filter_map(|it| it.seconds).reduce(f64::max),
+            "topicCount": lags.len(),
+            "lagRecords": (!lags.is_empty()).then(|| records(lags)),
+            "lagSeconds": lags.iter().filter_map(|it| it.seconds).reduce(f64::max),
         })
     });
     table["isComplete"] = measurement.is_of_cluster.into();

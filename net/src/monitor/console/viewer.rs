@@ -41,13 +41,28 @@ impl Viewer {
         self.user.is_some()
     }
 
-    fn user(&self) -> &str {
+    pub(super) fn user(&self) -> &str {
         self.user.as_deref().unwrap_or(ANONYMOUS)
     }
 
     /// For the entries of a list, whose denial is not logged.
     pub(super) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.image.access(self.user(), self.address).allows(operation, resource)
+    }
+
+    /// Whether the user may describe the cluster. That permission already lists every topic
+    /// (DescribeLogDirs) and every group (ListGroups).
+    pub(super) fn sees_cluster(&self) -> bool {
+        self.allows(Operation::Describe, Resource::CLUSTER)
+    }
+
+    /// Whether a list shows this topic or group.
+    pub(super) fn sees(&self, kind: ResourceType, name: &str) -> bool {
+        self.sees_cluster() || self.allows(Operation::Describe, kind.named(name))
+    }
+
+    pub(super) fn require_cluster(&self) -> Result<&Self> {
+        self.require(Operation::Describe, Resource::CLUSTER).map(|()| self)
     }
 
     /// For what the user has asked for by name. A denial goes to the audit log.

@@ -45,6 +45,8 @@ pub(in crate::monitor) struct GroupLag {
     /// `None` if the group could not be described.
     pub(in crate::monitor) members: Option<usize>,
     pub(in crate::monitor) topics: Vec<TopicLag>,
+    /// Whether it is a share group that waits for an operator.
+    pub(in crate::monitor) is_stalled: bool,
 }
 
 pub(in crate::monitor) struct TopicLag {
@@ -190,7 +192,8 @@ fn describe(admin: &mut Admin, listing: GroupListing) -> Result<Option<(GroupLag
         }
     };
     let GroupListing { group_id: id, state, .. } = listing;
-    Ok(Some((GroupLag { id, kind, state, members, topics: Vec::new() }, progress)))
+    let is_stalled = !progress.stalls().is_empty();
+    Ok(Some((GroupLag { id, kind, state, members, topics: Vec::new(), is_stalled }, progress)))
 }
 
 fn high_watermarks(admin: &mut Admin, partitions: Partitions) -> Result<ByPartition> {

@@ -27,6 +27,8 @@ pub(super) fn add(page: &mut Page, collector: &Collector) {
     let (help, failed) =
         ("Failed writes to dead-letter topics.", sum(|it| it.failed_dead_letter_writes));
     page.one("millrace_share_dead_letter_failures_total", help, failed);
+    let help = "Share-partitions that wait for a dead-letter topic or at a corrupt batch.";
+    page.one("millrace_share_stalled_partitions", help, sum(|it| it.stalled));
     let help = "Failed attempts to load or save the state of a share-partition.";
     page.one("millrace_share_state_failures_total", help, sum(|it| it.failed_saves));
 }

@@ -1,6 +1,6 @@
 //! Turns a survey into problems, each with its effect and what to do. It does no I/O.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use indicatif::HumanBytes;
 use millrace_engine::types::{SetAsideUsage, TierProblem};
@@ -57,6 +57,7 @@ impl Diagnosis {
         }
         diagnosis.check_brokers(survey);
         diagnosis.check_partitions(survey);
+        diagnosis.check_queues(survey);
         for error in &survey.gaps {
             let message = format!("The metadata is incomplete: {error}.");
             let advice = "Try again, or pass another broker's address.";
@@ -204,6 +205,32 @@ impl Diagnosis {
         let (problem, state, advice) = known.unwrap_or(OF_THE_BUCKET[0]);
         let advice = format!("{advice} See \"Faults\" in docs/tiered-storage.md.");
         self.add(problem.name(), [id], format!("Broker {id} {state}: {text}."), &advice);
+    }
+
+    /// There is one problem for each share group and cause.
+    fn check_queues(&mut self, survey: &Survey) {
+        let mut found = BTreeMap::<_, (BTreeSet<i32>, Vec<Partition>)>::new();
+        for (id, disks) in &survey.brokers {
+            for stall in disks.iter().flat_map(|it| &it.stalls) {
+                let (nodes, partitions) = found.entry((&stall.group, &stall.cause)).or_default();
+                nodes.insert(*id);
+                partitions.push((stall.partition.0.as_str().into(), stall.partition.1));
+            }
+        }
+        for ((group, cause), (nodes, partitions)) in found {
+            let names = some_names(&Vec::from_iter(&partitions));
+            let message = format!("Share group {group} is stalled in {names}: {cause}.");
+            let advice = "Remove that cause, and delivery goes on by itself. The records stay \
+                          unfinished meanwhile, but their topic's retention still deletes them."
+                .to_owned();
+            self.problems.push(Problem {
+                kind: "queue_stalled",
+                message,
+                advice,
+                nodes,
+                partitions,
+            });
+        }
     }
 
     /// Each partition counts under its worst problem. As in Kafka, new replicas may be behind.

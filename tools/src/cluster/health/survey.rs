@@ -7,7 +7,7 @@ use std::{
     thread,
 };
 
-use millrace_engine::types::{SetAsideUsage, TierStatus, lean::LeanCollect};
+use millrace_engine::types::{SetAsideUsage, StalledQueue, TierStatus, lean::LeanCollect};
 use millrace_net::client::{
     admin::{Admin, LogDir, Quorum, Resource},
     config::ClientConfig,
@@ -24,11 +24,12 @@ const PARALLEL_MAX: usize = 64;
 /// The most under-replicated topics whose `min.insync.replicas` is read, with a request for each.
 const TOPICS_READ_MAX: usize = 200;
 
-/// What a broker has said about its log directories and its bucket.
+/// What a broker has said about its log directories, its bucket and its queues.
 pub struct Disks {
     pub log_dirs: Vec<LogDir>,
     pub set_aside: Vec<(String, SetAsideUsage)>,
     pub bucket: TierStatus,
+    pub stalls: Vec<StalledQueue>,
 }
 
 /// What the cluster has said at one moment.
@@ -129,7 +130,8 @@ fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
     let log_dirs = admin.log_dirs(id)?;
     let set_aside = if_supported(admin.set_aside_usage(id)).transpose()?.unwrap_or_default();
     let bucket = if_supported(admin.tier_status(id)).transpose()?.flatten().unwrap_or_default();
-    Ok(Disks { log_dirs, set_aside, bucket })
+    let stalls = if_supported(admin.stalled_queues(id)).transpose()?.unwrap_or_default();
+    Ok(Disks { log_dirs, set_aside, bucket, stalls })
 }
 
 /// A cluster that does not describe its quorum is taken to have a controller.

@@ -47,6 +47,10 @@ impl Group {
         HeartbeatResponse {
             epoch: member.progress().epoch,
             heartbeat_interval_ms: context.setting(group, "streams.heartbeat.interval.ms"),
+            task_offset_interval_ms: context.setting(group, "streams.task.offset.interval.ms"),
+            acceptable_recovery_lag: context
+                .setting(group, "streams.acceptable.recovery.lag")
+                .into(),
             statuses: self.statuses(member.profile().topology_epoch),
             tasks: needs_tasks.then(|| assigned.clone()),
             endpoints_epoch: self.endpoints_epoch,

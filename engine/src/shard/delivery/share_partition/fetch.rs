@@ -8,27 +8,40 @@ use crate::{
     io::{Env, buf::Chain},
     limits::SHARE_READS_PER_VISIT,
     log::AbortedIndex,
-    shard::delivery::{
-        log_reads::{Found, headers, read, readable_end},
-        values::{Delivered, DeliveryError},
-        waiters::Intent,
+    shard::{
+        delivery::{
+            log_reads::{Found, headers, read, readable_end},
+            receipt::Receipt,
+            values::{Delivered, DeliveryError},
+            waiters::Intent,
+        },
+        failure::Failure,
     },
     share::{Acquisition, Context, Records, SessionId},
     types::Offset,
 };
+
+/// Why a visit has locked no more records.
+#[derive(PartialEq, Eq)]
+enum Stop {
+    Done,
+    /// Records are available, but unsent responses hold too many downloads.
+    NoMemory,
+}
 
 impl<E: Env> SharePartition<E> {
     /// Locks records. A fetch that still has none and `waits` is woken when there are some.
     pub(in crate::shard::delivery) async fn acquire(
         self: &Rc<Self>,
         acquisition: &mut Acquisition,
+        receipt: &Receipt,
         waits: bool,
     ) -> Result<Option<Delivered>, DeliveryError> {
         let (session, mut records) = (acquisition.session(), Chain::new());
-        let result = self.lock_records(acquisition, &mut records).await;
+        let result = self.lock_records(acquisition, receipt, &mut records).await;
         let acquired = acquisition.take_acquired();
         assert_eq!(acquired.is_empty(), records.is_empty(), "a locked record is sent");
-        if waits && acquisition.is_empty() && result.is_ok() {
+        if waits && acquisition.is_empty() && result == Ok(Stop::Done) {
             let intent = if acquisition.has_min_bytes() { Intent::Measure } else { Intent::Lock };
             self.waiters.add(session, intent);
         } else {
@@ -36,7 +49,7 @@ impl<E: Env> SharePartition<E> {
         }
         self.wake_if_available();
         if acquired.is_empty() {
-            return result.map(|()| None);
+            return result.map(|_| None);
         }
         // If a later read has failed, the next fetch gets its error.
         Ok(Some(Delivered { records, acquired, leader_epoch: self.partition()?.epoch() }))
@@ -45,8 +58,9 @@ impl<E: Env> SharePartition<E> {
     async fn lock_records(
         self: &Rc<Self>,
         acquisition: &mut Acquisition,
+        receipt: &Receipt,
         sent: &mut Chain,
-    ) -> Result<(), DeliveryError> {
+    ) -> Result<Stop, DeliveryError> {
         let (partition, settings) = (self.partition()?, self.settings());
         let mut from = partition.readable_start().unwrap_or_default().0;
         self.change(|records, _| records.skip(0..from));
@@ -54,9 +68,18 @@ impl<E: Env> SharePartition<E> {
             let end = readable_end(&partition, &settings);
             let next = self.records.borrow().next_available(from, &settings);
             let Some(next) = next.filter(|it| *it < end.0 && !acquisition.is_full()) else { break };
-            let found = read(&partition, next, end).await?;
+            let is_remote = Offset(next) < partition.log().offsets().log_start();
+            if is_remote && !receipt.has_memory() {
+                return self.check_session(acquisition.session()).map(|()| Stop::NoMemory);
+            }
+            let found = read(&partition, next, end).await;
+            if matches!(found, Err(Failure::Corrupt)) || self.corrupt_at.get() == Some(next) {
+                self.corrupt_at.set(matches!(found, Err(Failure::Corrupt)).then_some(next));
+            }
+            let found = found?;
             self.check_session(acquisition.session())?;
-            let sent_bytes = sent.len();
+            let (sent_bytes, unpooled_bytes) =
+                (sent.len(), is_remote.then(|| sent.unpooled_bytes()));
             from = match found {
                 Found::Nothing => end.0,
                 Found::Downloading => {
@@ -76,9 +99,14 @@ impl<E: Env> SharePartition<E> {
             if sent.len() == sent_bytes {
                 // A long run of aborted batches must not keep the shard from other work.
                 self.deliveries.env().yield_now().await;
+                continue;
+            }
+            self.unsent.note(receipt, acquisition, self.now_ms() + settings.lock_duration_ms);
+            if let Some(before) = unpooled_bytes {
+                receipt.add_downloaded(sent.unpooled_bytes() - before);
             }
         }
-        self.check_session(acquisition.session())
+        self.check_session(acquisition.session()).map(|()| Stop::Done)
     }
 
     fn check_session(&self, session: SessionId) -> Result<(), DeliveryError> {

@@ -19,6 +19,7 @@ use super::{
     Deliveries, Key,
     dead_letters::LetterWriter,
     log_reads::readable_end,
+    receipt::Unsent,
     values::{CachedSettings, DeliveryError},
     waiters::Waiters,
 };
@@ -56,6 +57,7 @@ pub(super) struct SharePartition<E: Env> {
     records: RefCell<Records>,
     sessions: RefCell<BTreeSet<SessionId>>,
     waiters: Waiters,
+    unsent: Unsent,
     saves: Saves,
     /// Notified when the phase changes, and when a save succeeds or fails.
     changed: Event,
@@ -63,6 +65,10 @@ pub(super) struct SharePartition<E: Env> {
     has_letter_writer: Cell<bool>,
     /// Whether the next records are on their way from the bucket, so that no fetch is woken.
     is_downloading: Cell<bool>,
+    /// Why its dead letters keep failing.
+    letter_problem: RefCell<Option<String>>,
+    /// The offset at which a fetch has found a corrupt batch.
+    corrupt_at: Cell<Option<i64>>,
 }
 
 impl<E: Env> SharePartition<E> {
@@ -84,11 +90,14 @@ impl<E: Env> SharePartition<E> {
             records: RefCell::new(Records::new(0)),
             sessions: RefCell::default(),
             waiters: Waiters::default(),
+            unsent: Unsent::default(),
             saves: Saves::default(),
             changed: Event::default(),
             has_timer: Cell::new(false),
             has_letter_writer: Cell::new(false),
             is_downloading: Cell::new(false),
+            letter_problem: RefCell::default(),
+            corrupt_at: Cell::new(None),
         });
         deliveries.insert(key, &share);
         partition.listeners.add(share.clone());
@@ -129,6 +138,19 @@ impl<E: Env> SharePartition<E> {
         self.deliveries.env().monotonic_ns() / 1_000_000
     }
 
+    /// Why delivery has stopped, or will at the lock limit, until an operator acts.
+    pub(super) fn stall(&self) -> Option<String> {
+        let is_due =
+            |at: &i64| self.records.borrow().next_available(*at, &self.settings()) == Some(*at);
+        let corrupt = self.corrupt_at.get().filter(is_due).map(|at| {
+            format!(
+                "the batch at offset {at} is corrupt; the broker's log names the file or the \
+                 object to repair"
+            )
+        });
+        corrupt.or_else(|| self.letter_problem.borrow().clone())
+    }
+
     pub(super) fn serves(&self, session: SessionId) -> bool {
         self.is_open() && self.sessions.borrow().contains(&session)
     }
@@ -141,7 +163,10 @@ impl<E: Env> SharePartition<E> {
     pub(super) fn remove_session(self: &Rc<Self>, session: SessionId) {
         self.sessions.borrow_mut().remove(&session);
         self.waiters.remove(session);
-        self.change(|records, context| records.release_all(session, context));
+        self.change(|records, context| {
+            self.unsent.end_session(records, session);
+            records.release_all(session, context);
+        });
         self.wake_if_available();
     }
 
@@ -208,7 +233,10 @@ impl<E: Env> SharePartition<E> {
             // No lock that is taken during this sleep can expire before its end.
             let sleep_ms = expiry_ms.saturating_sub(self.now_ms()).min(SHARE_LOCK_MIN_MS);
             self.deliveries.env().sleep(Duration::from_millis(sleep_ms)).await;
-            self.change(Records::expire);
+            self.change(|records, context| {
+                self.unsent.expire(records, context.now_ms);
+                records.expire(context);
+            });
             self.wake_if_available();
         }
         assert!(self.has_timer.replace(false), "a share-partition has one timer");
@@ -225,6 +253,7 @@ impl<E: Env> SharePartition<E> {
             // Otherwise the next leader could deliver a record that has a dead letter.
             if self.saved().await.is_ok() {
                 let done = writer.write(&due, &self.settings()).await;
+                self.letter_problem.replace(writer.problem());
                 self.change(|records, _| records.finish_dead_letters(&due[..done]));
                 self.wake_if_available();
                 if done == 0 {
@@ -246,5 +275,9 @@ impl<E: Env> Listener for SharePartition<E> {
 
     fn leadership_ended(&self) {
         self.end(DeliveryError::NOT_LEADER);
+    }
+
+    fn stall_of(&self, group: &str) -> Option<String> {
+        (*self.key.1 == *group).then(|| self.stall()).flatten()
     }
 }

@@ -8,13 +8,19 @@ use std::{cell::Cell, rc::Rc};
 use super::{Phase, SharePartition};
 use crate::{
     group::share::{StateError, Token},
-    io::Env,
-    limits::{SHARE_ACKNOWLEDGE_TIMEOUT_MS, SHARE_RETRY_PAUSE, SHARE_SAVES_AT_ONCE},
+    io::{Env, race},
+    limits::{
+        SHARE_ACKNOWLEDGE_TIMEOUT_MS, SHARE_RETRY_PAUSE, SHARE_SAVES_AT_ONCE, SHARE_STATE_TIMEOUT,
+    },
     shard::{
-        delivery::{log_reads::first_offset, values::DeliveryError},
+        delivery::{
+            log_reads::{epoch_starts, first_offset},
+            values::DeliveryError,
+        },
         failure::Failure,
     },
     share::Records,
+    types::Offset,
 };
 
 /// The progress of the saves, by versions of the records.
@@ -51,8 +57,9 @@ impl<E: Env> SharePartition<E> {
         let first =
             first_offset(&partition, &self.settings(), self.deliveries.env().wall_ms()).await;
         let (epoch, is_copy) = (partition.epoch(), partition.mirroring.state().awaits_cut_over());
+        let epochs = epoch_starts(&partition);
         drop(partition);
-        let opened = self.states.open(&self.key.1, self.key.0, epoch).await?;
+        let opened = self.states.open(&self.key.1, self.key.0, epoch, epochs).await?;
         if let Some(snapshot) = &opened.snapshot {
             let mut records = Records::restore(snapshot);
             if !is_copy {
@@ -133,8 +140,24 @@ impl<E: Env> SharePartition<E> {
     async fn save(&self, token: Token) -> Result<(), StateError> {
         let (version, snapshot) = (self.version(), self.records.borrow().snapshot());
         assert!(self.saves.sent.replace(version) <= version, "versions only rise");
+        self.flush_log().await?;
         self.states.save(&self.key.1, self.key.0, token, version + 1, snapshot).await?;
         self.saves.durable.update(|durable| durable.max(version));
         Ok(())
+    }
+
+    /// Makes the records durable that a snapshot describes. A single node that loses them in a
+    /// power cut reuses their offsets in the same leader epoch, so new records would be skipped.
+    async fn flush_log(&self) -> Result<(), StateError> {
+        let partition = self.deliveries.partition(self.key.0).filter(|it| !it.is_replicated());
+        let Some(partition) = partition else { return Ok(()) };
+        let (log, offsets) = (partition.log(), partition.log().offsets());
+        let end = Offset(self.records.borrow().end()).min(offsets.log_end());
+        if end <= offsets.durable_end() {
+            return Ok(());
+        }
+        let timeout = self.deliveries.env().sleep(SHARE_STATE_TIMEOUT);
+        let is_durable = race(log.make_durable(end), timeout).await == Some(true);
+        is_durable.then_some(()).ok_or(StateError::Unavailable)
     }
 }

@@ -11,7 +11,7 @@ use millrace_engine::{
     io::{Clock, race},
     limits::SHARE_STATE_TIMEOUT,
     meta::Image,
-    types::{Offset, PartitionIndex, TopicId, TopicPartition},
+    types::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition},
 };
 
 use super::{
@@ -22,7 +22,7 @@ use super::{
 use crate::{
     handler::shared::{Peer, fan_out, filled},
     wire::{
-        ErrorCode,
+        ErrorCode, queues,
         typed::{
             alter_share_group_offsets::{
                 AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse,
@@ -50,8 +50,8 @@ const LAG_SINCE: i16 = 1;
 
 const NO_PARTITION: &str = "This server does not host this topic-partition.";
 
-/// The log start and the high watermark of each partition whose leader has responded.
-type Bounds = BTreeMap<TopicPartition, (Offset, Offset)>;
+/// The log start, the high watermark and the cause of a stall, from each leader that has responded.
+type Bounds = BTreeMap<TopicPartition, (Offset, Offset, Option<String>)>;
 
 impl Weighed for Vec<Position> {
     fn bytes(&self) -> usize {
@@ -66,6 +66,12 @@ fn id_of(image: &Image, topic: &str) -> TopicId {
 fn partition_of(image: &Image, topic: &str, index: i32) -> Option<TopicPartition> {
     let (topic, partition) = (image.topic(topic)?, PartitionIndex(index));
     topic.partition(partition).map(|_| TopicPartition { topic: topic.id, partition })
+}
+
+/// The partition's leader epoch, unless its records have the epochs of a mirror's source.
+fn own_epoch(image: &Image, id: TopicPartition) -> Option<LeaderEpoch> {
+    let state = image.topic_by_id(id.topic)?.partition(id.partition)?;
+    (!image.mirror_state(id.topic).awaits_cut_over()).then_some(state.leader_epoch)
 }
 
 fn unknown(text: &str) -> Failed {
@@ -95,7 +101,11 @@ pub(in crate::handler) async fn describe_share_group_offsets(
         // The snapshots are read twice, so that none is held while leaders are awaited.
         let outcomes = gather(&broker.describing, &request.groups, &ask).await;
         let positions = outcomes.into_iter().flatten().flatten().flatten();
-        bounds = bounds_of(broker, positions.map(|it| it.partition).collect()).await;
+        let group = match &request.groups[..] {
+            [only] if queues::is_asked(&request.unknown_tagged_fields) => Some(&*only.group_id),
+            _ => None,
+        };
+        bounds = bounds_of(broker, positions.map(|it| it.partition).collect(), group).await;
     }
     let outcomes = gather(&broker.describing, &request.groups, &ask).await;
     let groups = request.groups.iter().zip(outcomes).map(|(wanted, outcome)| {
@@ -110,10 +120,14 @@ pub(in crate::handler) async fn describe_share_group_offsets(
 }
 
 /// A silent leader costs one timeout, however many partitions it has.
-async fn bounds_of(broker: &Broker, partitions: BTreeSet<TopicPartition>) -> Bounds {
+async fn bounds_of(
+    broker: &Broker,
+    partitions: BTreeSet<TopicPartition>,
+    group: Option<&str>,
+) -> Bounds {
     let bounds = RefCell::new(Bounds::new());
     let ask = async |id| {
-        let found = broker.shard.log_bounds(id).await;
+        let found = broker.shard.log_bounds_and_stall(id, group).await;
         bounds.borrow_mut().extend(found.map(|found| (id, found)));
     };
     race(fan_out::answers(partitions, &ask), broker.shard.env().sleep(SHARE_STATE_TIMEOUT)).await;
@@ -128,11 +142,14 @@ fn described(
     bounds: &Bounds,
 ) -> Vec<DescribedTopic> {
     let known = |it: &Position| {
+        let bounds = bounds.get(&it.partition);
+        let stall = bounds.and_then(|(.., stall)| stall.as_deref());
         filled!(DescribedPartition {
             partition_index: it.partition.partition.0,
             start_offset: it.start().0,
             leader_epoch: it.leader_epoch.0,
-            lag: bounds.get(&it.partition).map_or(-1, |(start, end)| it.lag(*start, *end)),
+            lag: bounds.map_or(-1, |(start, end, _)| it.lag(*start, *end)),
+            unknown_tagged_fields: stall.map(queues::encode_cause).unwrap_or_default(),
         })
     };
     let topic = |name: &str, partitions| {
@@ -184,6 +201,8 @@ pub(in crate::handler) async fn alter_share_group_offsets(
         })
     });
     let (topics, mut response) = (topics.collect(), AlterShareGroupOffsetsResponse::default());
+    let epochs = reset.starts.iter().filter_map(|(id, _)| Some((*id, own_epoch(&image, *id)?)));
+    reset.leader_epochs.extend(epochs);
     match ask_share(broker, &request.group_id, reset).await {
         Ok(()) => response.responses = topics,
         Err(refusal) => (response.error_code, response.error_message) = failed(&refusal),

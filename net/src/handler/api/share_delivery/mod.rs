@@ -1,7 +1,8 @@
 //! ShareFetch (key 78) and ShareAcknowledge (key 79). Both need Read on the group and the topics.
 //!
 //! A request first waits until its acknowledgements are durable, for all partitions at once. A
-//! fetch locks records only then, so that a slow disk uses up none of their lock time.
+//! fetch locks records only then, so that a slow disk uses up none of their lock time. Their
+//! delivery counts as an attempt once the connection has sent the response.
 
 mod request;
 mod response;
@@ -10,6 +11,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use millrace_engine::{
     io::{Clock, buf::Chain, race},
+    shard::Receipt,
     types::{TopicPartition, lean::LeanCollect},
 };
 
@@ -19,7 +21,7 @@ use self::{
 };
 use crate::{
     handler::shared::{Guard, Operation, ResourceType, call::Call, fan_out},
-    limits::SHARE_UNKNOWN_PARTITIONS_MAX,
+    limits::{SHARE_QUOTA_DIVISOR, SHARE_UNKNOWN_PARTITIONS_MAX},
     session::share::{CLOSING_EPOCH, OPENING_EPOCH, Session},
     wire::{
         ErrorCode,
@@ -88,7 +90,10 @@ fn take_session(call: &Call<'_>, request: &ShareRequest) -> Result<Session, Stat
     request.check()?;
     let mut session = match call.peer.share_sessions.take(&request.member, request.epoch) {
         Err(_) if request.epoch == OPENING_EPOCH => {
-            let holder = call.broker.shard.share_session(group.into());
+            let mut holder = call.broker.shard.share_session(group.into());
+            if request.fetch.as_ref().is_some_and(|it| it.spares_last_attempts) {
+                holder.spare_last_attempts();
+            }
             let count = call.broker.nodes.share_sessions(call.broker.shard.id());
             let counted = count.add(holder.settings().max_sessions);
             let counted = counted.filter(|_| !call.peer.share_sessions.is_full());
@@ -149,17 +154,20 @@ async fn fetch(
             Err(status) => results.entry(*id).or_default().fetch = status,
         }
     }
-    if wanted.is_empty() {
+    // Acknowledgements wait for a throttle too, so it must stay shorter than the locks.
+    if wanted.is_empty() || call.quota.is_exceeded(call.broker) {
         return;
     }
     let (broker, mut limits) = (call.broker, asked.limits);
-    let most_bytes = broker.settings.fetch_max_bytes.min(call.quota.most_bytes(broker));
+    let most_bytes =
+        broker.settings.fetch_max_bytes.min(call.quota.most_bytes(broker) / SHARE_QUOTA_DIVISOR);
     limits.max_bytes = limits.max_bytes.min(most_bytes);
     limits.min_bytes = limits.min_bytes.min(limits.max_bytes);
     let wait = until.saturating_sub(now(call));
-    for (id, outcome) in session.holder.fetch(&wanted, limits, wait).await {
+    let (receipt, mut is_whole) = (Receipt::new(&broker.share_downloads), true);
+    for (id, outcome) in session.holder.fetch_to_send(&wanted, limits, wait, &receipt).await {
         broker.recorder.fetched(id.topic, outcome.as_ref().ok().map(|it| it.records.len()));
-        let result = results.entry(id).or_default();
+        let (result, has_locks) = (results.entry(id).or_default(), outcome.is_ok());
         // An ACL may have changed during the wait, or the SASL session may have ended.
         match admit(call, id).and(outcome.map_err(fetch_status)) {
             Ok(_) if call.peer.login.has_expired(broker.shard.env()) => {}
@@ -169,5 +177,9 @@ async fn fetch(
             }
             Err(status) => result.fetch = status,
         }
+        is_whole &= !has_locks || !result.acquired.is_empty();
+    }
+    if is_whole {
+        call.peer.share_sessions.expect_send(receipt);
     }
 }

@@ -10,7 +10,7 @@ use millrace_engine::{
 use crate::{
     session::share::{Member, OPENING_EPOCH},
     wire::{
-        ErrorCode,
+        ErrorCode, queues,
         share::Status,
         typed::{
             StrBytes, Uuid, share_acknowledge::ShareAcknowledgeRequest,
@@ -46,6 +46,7 @@ pub(super) struct Fetch {
     pub(super) forgotten: Vec<TopicPartition>,
     pub(super) limits: FetchLimits,
     pub(super) max_wait_ms: i32,
+    pub(super) spares_last_attempts: bool,
     mode: i8,
 }
 
@@ -153,7 +154,9 @@ impl From<ShareFetchRequest> for ShareRequest {
             forgotten.extend(topic.partitions.iter().map(|it| partition_id(topic.topic_id, *it)));
         }
         let (max_wait_ms, mode) = (sent.max_wait_ms, sent.share_acquire_mode);
-        Self { fetch: Some(Fetch { added, forgotten, limits, max_wait_ms, mode }), ..request }
+        let spares_last_attempts = queues::is_asked(&sent.unknown_tagged_fields);
+        let fetch = Fetch { added, forgotten, limits, max_wait_ms, spares_last_attempts, mode };
+        Self { fetch: Some(fetch), ..request }
     }
 }
 

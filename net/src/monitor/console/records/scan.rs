@@ -14,7 +14,7 @@ use crate::{
     admin::Request,
     client::{
         admin::{Admin, Fetch},
-        consumer::Fetched,
+        consumer::{Fetched, RecordView},
         error::{ClientError, Kind},
     },
     limits::{
@@ -55,8 +55,19 @@ pub(in crate::monitor::console) struct Scan {
     filter: Filter,
     /// The most records to return of each range.
     each: usize,
-    /// Whether this asks for one record, of which more is shown.
-    is_detail: bool,
+    form: Form,
+}
+
+/// How a scan returns its records. All but a list have one record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Form {
+    List,
+    /// More of the record is shown.
+    Detail,
+    /// All bytes of the key.
+    Key,
+    /// All bytes of the value.
+    Value,
 }
 
 /// What a scan has found so far.
@@ -68,9 +79,34 @@ struct Findings {
     /// The batches that could not be read.
     skipped: Vec<Value>,
     bytes: usize,
+    /// The key or the value to download, unless it is null.
+    whole: Option<Vec<u8>>,
 }
 
 impl Findings {
+    fn new(wanted: usize) -> Self {
+        let (records, skipped, bytes, whole) = Default::default();
+        Self {
+            deadline: Instant::now() + CONSOLE_SCAN_TIME,
+            records,
+            wanted,
+            skipped,
+            bytes,
+            whole,
+        }
+    }
+
+    fn add(&mut self, record: &RecordView<'_>, form: Form) {
+        let max_bytes =
+            if form == Form::Detail { CONSOLE_DETAIL_BYTES } else { CONSOLE_PREVIEW_BYTES };
+        self.records.push(shown::record(record, max_bytes));
+        match form {
+            Form::Key => self.whole = record.key.map(Vec::from),
+            Form::Value => self.whole = record.value.map(Vec::from),
+            Form::List | Form::Detail => {}
+        }
+    }
+
     fn has_room(&self) -> bool {
         self.records.len() < self.wanted
             && self.skipped.len() < CONSOLE_RECORDS
@@ -92,17 +128,57 @@ impl Scan {
             ranges,
             filter: Filter::new(request)?,
             each: optional(request, "each")?.unwrap_or(CONSOLE_RECORDS).clamp(1, CONSOLE_RECORDS),
-            is_detail: optional(request, "detail")?.unwrap_or(false),
+            form: if optional(request, "detail")? == Some(true) {
+                Form::Detail
+            } else {
+                Form::List
+            },
+        })
+    }
+
+    /// From the parameters `partition`, `offset` and `part`, which is `key` or `value`.
+    pub(in crate::monitor::console) fn of_one_record(
+        source: Source,
+        request: &Request<'_>,
+    ) -> Result<Self> {
+        let invalid = || {
+            Refusal::invalid(
+                "A download needs a `partition`, an `offset`, and the `part` key or value.",
+            )
+        };
+        let form = match &*request.parameter("part") {
+            "key" => Form::Key,
+            "value" => Form::Value,
+            _ => return Err(invalid()),
+        };
+        let partition =
+            source.check_partition(optional(request, "partition")?.ok_or_else(invalid)?)?;
+        let from = optional(request, "offset")?
+            .filter(|it| (0..i64::MAX).contains(it))
+            .ok_or_else(invalid)?;
+        let ranges = vec![Range { partition, from, to: from + 1, first_time_ms: None }];
+        Ok(Self { source, ranges, filter: Filter::All, each: 1, form })
+    }
+
+    /// The bytes that [`Scan::of_one_record`] has asked for.
+    pub(in crate::monitor::console) fn download(mut self, admin: &mut Admin) -> Result<Vec<u8>> {
+        admin.metadata(Some(&[&self.source.topic]))?;
+        let (mut range, mut found) = (self.ranges.remove(0), Findings::new(1));
+        self.read(admin, &mut range, &mut found)?;
+        found.whole.ok_or_else(|| {
+            Refusal::not_found(match (found.records.len(), found.skipped.len()) {
+                (0, 0) => "There is no record at this offset.",
+                (0, _) => "The record's batch is corrupt, or too large for the console.",
+                _ => "This part of the record is null.",
+            })
         })
     }
 
     /// Reads the ranges in their order. `reached` has an entry for each one that had its turn.
     pub(in crate::monitor::console) fn run(mut self, admin: &mut Admin) -> Result<Value> {
         admin.metadata(Some(&[&self.source.topic]))?;
-        let deadline = Instant::now() + CONSOLE_SCAN_TIME;
-        let mut found =
-            Findings { deadline, records: Vec::new(), wanted: 0, skipped: Vec::new(), bytes: 0 };
-        let (most, mut reached) = (if self.is_detail { 1 } else { CONSOLE_RECORDS }, Vec::new());
+        let (mut found, mut reached) = (Findings::new(0), Vec::new());
+        let most = if self.form == Form::List { CONSOLE_RECORDS } else { 1 };
         for mut range in std::mem::take(&mut self.ranges) {
             found.wanted = most.min(found.records.len() + self.each);
             if !reached.is_empty() && !found.has_room() {
@@ -160,7 +236,6 @@ impl Scan {
     }
 
     fn read_batches(&self, mut batches: Fetched, range: &mut Range, found: &mut Findings) {
-        let max_bytes = if self.is_detail { CONSOLE_DETAIL_BYTES } else { CONSOLE_PREVIEW_BYTES };
         while let Some(header) = batches.peek() {
             // The first match that there is no room for is where the next request goes on.
             let mut next = header.next_offset().0.clamp(range.from, range.to);
@@ -172,7 +247,7 @@ impl Scan {
                             return;
                         }
                         match found.records.len() < found.wanted {
-                            true => found.records.push(shown::record(record, max_bytes)),
+                            true => found.add(record, self.form),
                             false => next = record.offset,
                         }
                     })

@@ -17,13 +17,13 @@ export class Refusal extends Error {
 }
 
 /**
- * The JSON at `console/PATH`.
+ * The successful response of `console/PATH`.
  * @param {string} path
  * @param {Record<string, string | number | boolean>} [parameters]
  * @param {AbortSignal} [signal]
- * @returns {Promise<any>}
+ * @returns {Promise<Response>}
  */
-export async function load(path, parameters = {}, signal = undefined) {
+export async function request(path, parameters = {}, signal = undefined) {
   // The node does not take "+" for a space, so URLSearchParams will not do.
   const pairs = Object.entries(parameters).map(([key, it]) => `${key}=${encodeURIComponent(it)}`);
   // The page's own URL may have a user and a password in it, which fetch refuses.
@@ -33,8 +33,11 @@ export async function load(path, parameters = {}, signal = undefined) {
     headers: { "X-Requested-With": "console" },
   });
   if (!response.ok) throw new Refusal((await response.text()).trim(), response.status);
-  return response.json();
+  return response;
 }
+
+/** @type {(...all: Parameters<typeof request>) => Promise<any>} The JSON of such a response. */
+export const load = async (...all) => (await request(...all)).json();
 
 /**
  * Waits, and then fails if `signal` has been aborted.

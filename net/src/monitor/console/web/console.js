@@ -79,7 +79,7 @@ function poller(fetchIt, draw, fail) {
 const refreshHeader = poller(
   async () => {
     const overview = await load("overview");
-    return [overview, overview.cluster === null ? null : await load("traffic")];
+    return [overview, overview.cluster ? await load("traffic") : null];
   },
   ([overview, traffic]) => {
     document.body.classList.remove("stale");
@@ -129,10 +129,11 @@ function navigate() {
     show(`${id}-pages`);
   }
   ["settings", "group-claim"].forEach((id) => show(id));
+  note("group-stall", null);
   document.body.classList.remove("refused");
   note("refusal", null);
   drawSubject(view, name);
-  if (view === "records") openRecords(name);
+  if (view === "records") openRecords(name, new URLSearchParams(location.hash.slice(1)));
   else closeRecords();
   window.scrollTo(0, 0);
   refreshView();

@@ -1,7 +1,7 @@
 // The views of a topic's settings, one group, open transactions, reassignments, ACLs and
 // subscriptions to client metrics.
 
-import { html, show, span } from "./dom.js";
+import { html, note, show, span } from "./dom.js";
 import { bar, chip, colour, link, name, pager, some, table } from "./parts.js";
 import { NONE, age, bytes, count, plural } from "./units.js";
 
@@ -35,6 +35,9 @@ export function drawGroup(group) {
     ` ${missing} for ${plural(uncommitted, "assigned partition")},` +
     ` whose lag is ${lag === null ? "unknown" : "not included"}.`;
   show("group-claim", kind, facts, behind, uncommitted > 0 ? unknown : null);
+  const stalled = partitions.rows.filter((it) => it.stall !== null);
+  const stall = (it) => `Delivery is stalled in ${it.topic}-${it.partition}: ${it.stall}.`;
+  note("group-stall", stalled.map(stall).join("\n"));
   const lagColumns = (rows) => {
     const most = Math.max(...rows.map((it) => it.lag ?? 0), 1);
     return [

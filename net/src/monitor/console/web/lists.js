@@ -26,7 +26,7 @@ export function drawGroups(groups) {
   table("groups", [
     ["Group", (it) => link("group", it.id), "left"],
     ["Type", (it) => it.type, "left"],
-    ["State", (it) => it.state, "left"],
+    ["State", (it) => (it.isStalled ? span("bad", "Stalled") : it.state), "left"],
     ["Topics", (it) => some(it.topics, it.topicCount), "left"],
     ["Coordinator", (it) => ((it.coordinator ?? -1) < 0 ? NONE : chip(it.coordinator)), "left"],
     ["Members", (it) => count(it.members)],

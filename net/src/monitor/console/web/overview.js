@@ -146,6 +146,12 @@ function drawCluster(overview, traffic) {
 
 /** @type {(overview: any, traffic: Traffic | null) => void} */
 export function drawOverview(overview, traffic) {
+  if (document.body.classList.toggle("restricted", "restrictedUser" in overview)) {
+    show("kicker", "Millrace");
+    show("headline", `Topics and groups of ${overview.restrictedUser}`);
+    show("claim", "Nodes and traffic need the Describe permission on the cluster.");
+    return note("warning", null);
+  }
   setNodes(overview.nodes.map((node) => node.id));
   drawHeader(overview, traffic);
   drawNodes(overview);

@@ -1,6 +1,6 @@
 // Reads the records of a topic with a series of short requests. All positions are kept here.
 
-import { Refusal, load, pause } from "./api.js";
+import { Refusal, load, pause, request } from "./api.js";
 
 /**
  * @typedef {import("./contents.js").Field} Field
@@ -24,9 +24,27 @@ const PARTITIONS_PER_STEP = 200;
 const ATTEMPTS = 6;
 const RETRY_MS = 500;
 const FOLLOW_MS = 1000;
+/** Following reads at least this many new offsets of a partition: a record and its marker. */
+const FOLLOW_SHARE_MIN = 2;
 
 /** @type {(ranges: Range[]) => number} */
 const size = (ranges) => ranges.reduce((sum, it) => sum + it.to - it.from, 0);
+
+/**
+ * The most offsets to read of each range, so that together they fill the page. What a short range
+ * does not need goes to the longer ones.
+ * @type {(ranges: Range[]) => number}
+ */
+function shareOfPage(ranges) {
+  const sizes = ranges.map((it) => it.to - it.from).sort((a, b) => a - b);
+  let left = ROWS_MAX;
+  for (const [at, offsets] of sizes.entries()) {
+    const share = Math.floor(left / (sizes.length - at));
+    if (offsets > share) return Math.max(share, FOLLOW_SHARE_MIN);
+    left -= offsets;
+  }
+  return Infinity;
+}
 
 /**
  * Like `load`, but tries again after a 503, a timeout or a network error.
@@ -86,6 +104,8 @@ export class Reader {
   #step = { records: [], offsets: 0 };
   /** @type {Map<number, number>} The offset of each partition at which following goes on. */
   #positions = new Map();
+  /** The partitions that the topic had when following began. Later ones are read from the start. */
+  #firstPartitions = Infinity;
   #hasBegun = false;
   #found = 0;
   #bytes = 0;
@@ -168,6 +188,25 @@ export class Reader {
     const { records, reached } = await loadWithRetries("records", parameters);
     if (reached[0].problem) throw new Error(reached[0].problem);
     return records[0];
+  }
+
+  /**
+   * All bytes of a record's key or value.
+   * @type {(record: KafkaRecord, part: string) => Promise<Blob>}
+   */
+  async download({ partition, offset }, part) {
+    const { name, uncommitted } = this.#query;
+    return (await request("download", { name, uncommitted, partition, offset, part })).blob();
+  }
+
+  /**
+   * The fragment of a URL that opens this record.
+   * @type {(record: KafkaRecord) => string}
+   */
+  link({ partition, offset }) {
+    const { name, uncommitted } = this.#query;
+    const place = `partition=${partition}&offset=${offset}${uncommitted ? "&uncommitted" : ""}`;
+    return `#topic=${encodeURIComponent(name)}&view=records&${place}`;
   }
 
   /** @type {(signal: AbortSignal) => Promise<Range[]>} */
@@ -294,12 +333,20 @@ export class Reader {
   async #follow(signal) {
     for (; ; await pause(FOLLOW_MS, signal)) {
       const ranges = await this.#lookUp(signal);
-      const most = this.#isSearch ? Infinity : Math.ceil(PAGE / ranges.length);
+      if (this.#firstPartitions === Infinity && this.#query.partition === "") {
+        this.#firstPartitions = ranges.length + this.#problems.size;
+      }
       for (const range of ranges) {
-        const position = Math.min(this.#positions.get(range.partition) ?? range.to, range.to);
-        range.from = Math.max(range.from, position, range.to - most);
+        const first = range.partition < this.#firstPartitions ? range.to : range.from;
+        const position = Math.min(this.#positions.get(range.partition) ?? first, range.to);
+        range.from = Math.max(range.from, position);
         this.#missed += range.from - position;
-        this.#positions.set(range.partition, range.from);
+      }
+      const most = this.#isSearch ? Infinity : shareOfPage(ranges);
+      for (const range of ranges) {
+        const from = Math.max(range.from, range.to - most);
+        this.#missed += from - range.from;
+        this.#positions.set(range.partition, (range.from = from));
       }
       const found = [];
       await this.#scan(ranges, ROWS_MAX, signal, (records) => found.push(...records));

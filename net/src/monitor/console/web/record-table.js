@@ -9,7 +9,7 @@ import { bytes, count, plural, time } from "./units.js";
  * @typedef {import("./contents.js").Format} Format
  * @typedef {import("./dom.js").Child} Child
  * @typedef {import("./reader.js").KafkaRecord} KafkaRecord
- * @typedef {{id: string, record: KafkaRecord, problem?: string}} Opened
+ * @typedef {{id: string, record: KafkaRecord, link: string, problem?: string}} Opened
  */
 
 const HEADINGS = ["Partition", "Offset", "Time", "Key", "Value", "Size"];
@@ -47,10 +47,14 @@ function headers({ headers: shown, headerCount }, format) {
 }
 
 /** @type {(opened: Opened, format: Format) => Child} */
-function contents({ record, problem }, format) {
+function contents({ record, link, problem }, format) {
+  const parts = ["key", "value"].filter((part) => record[part] !== null);
+  const download = (part) => html("button", { "data-download": part }, `Download the ${part}`);
+  const own = html("a", { href: link }, "Link to this record");
   const cell = html(
     "td",
     { colspan: HEADINGS.length },
+    html("p", { class: "actions" }, own, parts.map(download)),
     problem ? html("p", { class: "warning" }, problem) : null,
     block("Key", record.key, format),
     headers(record, format),

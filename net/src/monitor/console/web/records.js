@@ -1,12 +1,15 @@
 // The view of a topic's records: its form, the progress of a read, and cancelling it.
 
-import { byId, note, show } from "./dom.js";
+import { byId, html, note, show } from "./dom.js";
 import { Reader } from "./reader.js";
 import { drawRecords, idOf } from "./record-table.js";
 import { bytes, count, plural } from "./units.js";
 
 /** The partitions and the batches that a warning names. */
 const NAMED_MAX = 5;
+
+/** How long a browser has to begin saving a download. */
+const SAVE_MS = 60000;
 
 const form = byId("query");
 const fields = form.elements;
@@ -96,7 +99,7 @@ function start() {
     [fields.field.value]: fields.search.value,
   };
   [reader, opened] = [new Reader(query, draw), null];
-  proceed();
+  return proceed();
 }
 
 /** Shows the field for an offset or a time if the start needs one. */
@@ -110,7 +113,7 @@ function adaptForm() {
 async function toggle(id) {
   const { rows, isLive } = reader.state;
   const record = rows.find((it) => idOf(it) === id);
-  const own = (opened = opened?.id === id ? null : { id, record });
+  const own = (opened = opened?.id === id ? null : { id, record, link: reader.link(record) });
   // New records would push this one off the screen.
   if (isLive) running?.abort();
   draw();
@@ -124,12 +127,42 @@ async function toggle(id) {
   draw();
 }
 
-/** @param {string} name */
-export function openRecords(name) {
+/** @param {string} part The key or the value of the opened record. */
+async function download(part) {
+  const own = opened;
+  const name = `${topic}-${own.record.partition}-${own.record.offset}.${part}`;
+  try {
+    const href = URL.createObjectURL(await reader.download(own.record, part));
+    html("a", { href, download: name }).click();
+    setTimeout(() => URL.revokeObjectURL(href), SAVE_MS);
+  } catch (error) {
+    own.problem = `The ${part} cannot be downloaded: ${error.message}`;
+    draw();
+  }
+}
+
+/**
+ * Shows the newest records, or opens the one that the URL's fragment names.
+ * @type {(name: string, link: URLSearchParams) => Promise<void>}
+ */
+export async function openRecords(name, link) {
   topic = name;
   form.reset();
+  const place = ["partition", "offset"].map((key) => link.get(key) ?? "");
+  const isLink = place.every((it) => /^\d+$/.test(it));
+  if (isLink) {
+    [fields.partition.value, fields.offset.value, fields.from.value] = [...place, "offset"];
+    fields.uncommitted.checked = link.has("uncommitted");
+  }
   adaptForm();
-  start();
+  const reading = start();
+  const own = reader;
+  await reading;
+  if (!isLink || reader !== own || failure !== null) return;
+  const id = place.map(Number).join(":");
+  if (reader.state.rows.some((it) => idOf(it) === id)) return toggle(id);
+  failure = new Error(`Partition ${place[0]} has no record to show at offset ${place[1]}.`);
+  draw();
 }
 
 export function closeRecords() {
@@ -149,4 +182,5 @@ byId("more").addEventListener("click", proceed);
 byId("records").addEventListener("click", ({ target }) => {
   const row = target.closest("[data-record]");
   if (row) toggle(row.dataset.record);
+  else if (target.dataset.download) download(target.dataset.download);
 });

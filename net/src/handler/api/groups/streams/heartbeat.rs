@@ -1,7 +1,7 @@
 //! StreamsGroupHeartbeat: asks the coordinator, creates missing topics and builds the response.
 
 use millrace_engine::group::{
-    call::{Refusal, consumer::epoch},
+    call::Refusal,
     streams::{EndpointPartitions, Heartbeat, HeartbeatError, HeartbeatResponse, Role, StatusCode},
 };
 
@@ -25,9 +25,6 @@ use crate::{
         },
     },
 };
-
-/// How often a member reports the offsets of its tasks. It is Kafka's default.
-const TASK_OFFSET_INTERVAL_MS: i32 = 60_000;
 
 /// A message can quote a client's text, and must still fit into a string of the protocol.
 const MESSAGE_BYTES_MAX: usize = 4096;
@@ -111,12 +108,12 @@ fn accepted(member_id: String, response: HeartbeatResponse) -> Response {
     let statuses = response.statuses.iter().map(|status| {
         filled!(Status { status_code: status.code as i8, status_detail: message(&status.detail) })
     });
-    let has_left = response.epoch < epoch::JOIN;
     filled!(Response {
         member_id: member_id.into(),
         member_epoch: response.epoch,
         heartbeat_interval_ms: response.heartbeat_interval_ms,
-        task_offset_interval_ms: if has_left { 0 } else { TASK_OFFSET_INTERVAL_MS },
+        task_offset_interval_ms: response.task_offset_interval_ms,
+        acceptable_recovery_lag: response.acceptable_recovery_lag,
         status: Some(statuses.collect()),
         active_tasks: tasks(Role::Active),
         standby_tasks: tasks(Role::Standby),

@@ -1,0 +1,76 @@
+//! A fetch locks only what the broker can send, and only a response that was sent uses an attempt.
+
+use std::{
+    sync::atomic::{AtomicI64, Ordering},
+    thread,
+    time::Instant,
+};
+
+use millrace_net::client::admin::OffsetSpec;
+use millrace_tests::{broker::fresh_folder, speed::TIMEOUT};
+
+use super::*;
+
+/// The consumer has locked more than its socket holds, and reads none of it.
+fn stop_reading(group: &[(&str, &str)]) -> (Broker, Consumer) {
+    let (broker, at) = start(group);
+    let job = "v".repeat(900_000);
+    (0..24).for_each(|_| _ = append_records(at, &[("key", &job)]));
+    let mut consumer = Consumer::new(at);
+    consumer.begin_fetch(FOR_EVER_MS);
+    consumer.connection.stream().peek(&mut [0]).expect("the response begins");
+    (broker, consumer)
+}
+
+#[test]
+fn a_response_that_is_dropped_uses_no_attempt() {
+    let (broker, consumer) = stop_reading(&[]);
+    drop(consumer);
+    assert_eq!(Consumer::limited(broker.address(), 1).take(), [(0..1, 1)]);
+}
+
+#[test]
+fn a_lock_that_expires_before_its_response_is_sent_uses_no_attempt() {
+    let (broker, _stuck) = stop_reading(&[("share.record.lock.duration.ms", "1000")]);
+    let [(_, count)] = &Consumer::limited(broker.address(), 1).take()[..] else { panic!("one") };
+    assert_eq!(*count, 1);
+}
+
+#[test]
+#[ignore = "long: 24 slow workers read 600 MB from a bucket"]
+fn workers_that_read_from_the_bucket_keep_their_connections_and_get_each_job_once() {
+    const JOBS: i64 = 2_000;
+    const EARLIEST_LOCAL: OffsetSpec = OffsetSpec::Timestamp(-4);
+    let bucket = fresh_folder("bucket");
+    let options = Options::default()
+        .with("millrace.tier.url", &format!("file://{}/objects", bucket.path().display()))
+        .with("log.retention.check.interval.ms", "100");
+    let (_broker, at) = start_with(options, 1, &[("share.delivery.count.limit", "2")]);
+    let tiered = [
+        ("remote.storage.enable", "true"),
+        ("segment.bytes", "16777216"),
+        ("local.retention.bytes", "1"),
+        ("file.delete.delay.ms", "0"),
+    ];
+    configure(at, (TOPIC_RESOURCE, TOPIC), &tiered);
+    let job = batch((-1, -1), &[("key", &"v".repeat(300_000))]);
+    (0..JOBS).for_each(|_| _ = produce(at, TOPIC, (-1, 600_000), &job).expect("it is stored"));
+    eventually("only the bucket has most jobs", || {
+        admin(at).list_offset(TOPIC, 0, EARLIEST_LOCAL).ok().filter(|it| it.offset > JOBS - 200)
+    });
+    let (accepted, start) = (AtomicI64::new(0), Instant::now());
+    let work = || {
+        let mut worker = Consumer::new(at);
+        worker.request.max_bytes = 50 << 20;
+        while accepted.load(Ordering::Relaxed) < JOBS && start.elapsed() < TIMEOUT {
+            worker.begin_fetch(500);
+            for (offsets, count) in locks(&worker.fetched_slowly()) {
+                assert_eq!(count, 1, "{offsets:?} came again");
+                worker.acknowledge(offsets.clone(), &[ACCEPT]);
+                accepted.fetch_add(offsets.end - offsets.start, Ordering::Relaxed);
+            }
+        }
+    };
+    thread::scope(|scope| (0..24).for_each(|_| _ = scope.spawn(work)));
+    assert_eq!(accepted.into_inner(), JOBS);
+}
