@@ -35,6 +35,7 @@ mod documented_commands;
 mod every_version;
 mod exactly_once;
 mod executors;
+mod feature_pairs;
 mod first_use;
 mod full_disk;
 mod full_disk_errors;
