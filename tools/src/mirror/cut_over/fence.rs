@@ -253,6 +253,7 @@ impl Fence {
         if self == Self::State {
             return fenced.change(source, &MirrorChange::Unfence);
         }
+        restore_codecs(source, notes, topics)?;
         let (noted, current) = (self.prepared(notes, &fenced), own_values(source, &fenced, None)?);
         let changes =
             current.iter().filter(|it| noted.get(it.0).is_some()).map(|(topic, values)| {
@@ -371,6 +372,21 @@ fn own_values(
         values.insert(topic, SETTINGS.map(|name| own(name).unwrap_or(INHERITED.to_owned())));
     }
     Ok(values)
+}
+
+/// Takes the fence's codec from the topics whose size limit somebody else has already changed.
+fn restore_codecs(source: &mut Admin, notes: &Notes, topics: &Topics) -> Outcome {
+    let left = own_values(source, topics, None)?.into_iter();
+    let left = left.filter(|(_, [limit, codec])| !is_fence(limit) && codec == "gzip");
+    let changes = left.filter_map(|(topic, _)| {
+        let change = match notes.get(&key(COMPRESSION, &topic))? {
+            "gzip" => return None,
+            INHERITED => AlterOp::Delete(COMPRESSION.into()),
+            own => AlterOp::Set(COMPRESSION.into(), own.into()),
+        };
+        Some((topic, vec![change]))
+    });
+    Ok(source.alter_topic_configs(&Vec::from_iter(changes))?)
 }
 
 /// Applies `changes`, and waits until every broker reports their size limits.

@@ -115,8 +115,11 @@ fn lowered(
 ) -> (Reconciled, Vec<String>) {
     let mut survey = || -> Outcome<Survey> {
         let mut notes = Notes::read(target, source_id(topics)?)?;
-        let (mirrors, wanted) =
-            (target.describe_mirrors()?, (&topics.partitions(), scope.groups()));
+        let (mirrors, mut partitions) = (target.describe_mirrors()?, topics.partitions());
+        // A stopped partition may have been created again on the source, without its offsets.
+        let saved = checkpoints::read(target, &mirrors)?;
+        partitions.retain(|key| saved.get(key).is_none_or(|it| it.stop.is_none()));
+        let wanted = (&partitions, scope.groups());
         Ok(Survey::take((source, target), (&mirrors, Some(&mut notes)), wanted, Depth::Offsets)?)
     };
     match survey() {

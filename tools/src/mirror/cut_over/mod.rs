@@ -77,17 +77,28 @@ pub struct CutOver {
     options: Options,
 }
 
+/// Release 0.3.0 has fenced vendors' topics too, so a cut-over that it has begun includes them.
+fn with_fenced_vendors(pair: &mut Pair, selection: Selection) -> Outcome<Selection> {
+    let (all, id) = (selection.with_vendors(), pair.source_id.clone());
+    let vendors = Topics::describe(&mut pair.target, |name, it| {
+        all.contains(name) && !selection.contains(name) && is_copy(it) && is_from(it, &id)
+    })?;
+    let is_fenced = !vendors.is_empty()
+        && !Fence::choose(&mut pair.source)?.fenced(&mut pair.source, &vendors)?.is_empty();
+    Ok(if is_fenced { all } else { selection })
+}
+
 impl CutOver {
     /// Runs the command.
     pub fn run(self) -> Outcome {
         let (sides, selection) = (self.flags.sides.sides()?, self.flags.topics.selection()?);
         if self.force && self.flags.cancel {
-            return cancel::without_target(&sides, &selection, self.flags.yes);
+            return cancel::without_target(&sides, &selection.with_vendors(), self.flags.yes);
         } else if self.force {
-            return self.force(&sides, &selection);
+            return self.force(&sides, &selection.with_vendors());
         }
         let mut pair = Pair::connect(&sides, "if the source is gone for good, use --force")?;
-        let id = pair.source_id.clone();
+        let (id, selection) = (pair.source_id.clone(), with_fenced_vendors(&mut pair, selection)?);
         let mirrored = Topics::describe(&mut pair.target, |name, it| {
             selection.contains(name) && is_from(it, &id)
         })?;

@@ -159,11 +159,12 @@ pub fn reconcile(
     result
 }
 
-/// The share and streams groups whose settings move with their offsets.
+/// The share and streams groups whose settings move with their offsets. A share group without any
+/// still needs its `share.auto.offset.reset`.
 pub fn with_settings(theirs: &Groups, ours: &Groups) -> Vec<String> {
     let moving = theirs.iter().filter(|(id, it)| {
         it.kind != GroupKind::Consumer
-            && !it.offsets.is_empty()
+            && (it.is_share() || !it.offsets.is_empty())
             && ours.get(*id).is_none_or(|it| !it.has_members)
     });
     moving.map(|it| it.0.clone()).collect()
