@@ -37,7 +37,7 @@ fn stop(running: Running) {
 /// The values of `millrace_disk_<name>` for `dir`, in the order of the page.
 fn scrape(address: SocketAddr, name: &str, dir: &Path) -> Vec<f64> {
     let (mut stream, mut page) = (TcpStream::connect(address).expect("it listens"), String::new());
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n").expect("sent");
+    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("sent");
     stream.read_to_string(&mut page).expect("answered");
     assert!(page.contains("\nmillrace_disk_flush_budget_seconds 0.5\n"), "{page}");
     let start = format!("millrace_disk_{name}{{log_dir=\"{}\"", dir.display());

@@ -84,6 +84,10 @@ pub fn run(command: &Consume, format: &Format) -> Outcome {
         if !held.is_empty() {
             let since = held_since.get_or_insert_with(Instant::now);
             if since.elapsed() >= HOLD_MAX || last_record.elapsed() >= HOLD_IDLE {
+                notice!(
+                    "millrace: releasing the records; a long queue may have more, because \
+                     --release stops at share.partition.max.record.locks or after 10 s"
+                );
                 break;
             }
         }
