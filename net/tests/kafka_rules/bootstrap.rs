@@ -37,6 +37,9 @@ const KAFKA_4_2: &str = "\
 /// AddPartitionsToTxn without versions 4 and 5, which only Kafka's brokers send to each other.
 const FOR_CLIENTS_ONLY: &str = "24:0-3";
 
+/// StreamsGroupHeartbeat as in Kafka 4.4, because Java reports its stored state only in version 1.
+const FOR_STORED_STATE: &str = "88:0-1";
+
 /// Kafka's resource type of topics.
 const TOPIC: i8 = 2;
 
@@ -49,7 +52,8 @@ fn the_versions_that_are_offered_are_those_of_one_release() {
         let apis = apis.map(|it| format!("{}:{}-{}", it.api_key, it.min_version, it.max_version));
         apis.collect::<Vec<_>>()
     });
-    let is_known = |api: &str| KAFKA_4_2.split(' ').chain([FOR_CLIENTS_ONLY]).any(|it| it == api);
+    let exceptions = [FOR_CLIENTS_ONLY, FOR_STORED_STATE];
+    let is_known = |api: &str| KAFKA_4_2.split(' ').chain(exceptions).any(|it| it == api);
     let others: Vec<_> = offered.iter().filter(|api| !is_known(api)).collect();
     assert!(!offered.is_empty() && others.is_empty(), "not of Apache Kafka 4.2: {others:?}");
 }
