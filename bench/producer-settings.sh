@@ -77,7 +77,7 @@ done
 
 if command -v chromium > /dev/null; then
   chromium --headless --no-sandbox --hide-scrollbars --user-data-dir="$work/browser" \
-    --window-size="1000,${PICTURE_HEIGHT:-2000}" --screenshot="$out/tune.png" "file://$out/report.html" &> /dev/null
+    --window-size="1000,${PICTURE_HEIGHT:-1490}" --screenshot="$out/tune.png" "file://$out/report.html" &> /dev/null
 fi
 awk -F '\t' -v rate="$rate" 'NR > 1 && $4 != "misses" && ($6 > $7 || $5 < 0.95 * rate) {
   print "not confirmed: " $0 > "/dev/stderr"; failed = 1 } END { exit failed }' "$out/confirmed.tsv"
