@@ -170,7 +170,9 @@ fn a_slow_node_hands_over_replicated_partitions_and_keeps_the_others() {
         partitions_at(witness, "orders").pop().filter(|it| [1, 2].contains(&it.leader))
     });
     assert_eq!(partitions_at(witness, "single")[0].leader, 3);
-    cluster.append("single", &[("", "after")]);
+    // A sick node closes its connections once, so this needs a client that connects again.
+    let output = run(&["produce", "single", "-b", &witness.to_string()], "after\n");
+    assert!(output.status.success(), "{output:?}");
     assert_eq!(cluster.values("single"), ["before", "after"]);
     assert!(!cluster.node(1).log().contains("broker 3 is offline"));
 }
