@@ -74,6 +74,10 @@ pub enum AnyBug {
     ServeUncheckedLog,
     /// Let a follower adopt a log start that the bucket has not reached (tier rule 4).
     AdoptStartBeyondBucket,
+    /// Let a watch fire without waking its fetch on another shard.
+    MarkWithoutWaking,
+    /// Let consumers go on trusting a follower that has lost the link to its leader.
+    KeepWatchesOfDisconnectedFollower,
     /// Acknowledge once the device has taken the write, before any flush.
     AcknowledgeAtWrite,
     /// Let a flush cover a write that was still in flight when it was submitted.

@@ -18,6 +18,13 @@ pub use self::stalled_queue::StalledQueue;
 pub(crate) use self::tier::{Tier, TierId, TierState};
 pub use self::tier::{TierProblem, TierStatus};
 
+/// A map whose keys no client chooses freely, such as the IDs of partitions that exist. Its hash is
+/// fast and has no random key, so that a simulation is repeatable.
+pub(crate) type IdMap<K, V> = rustc_hash::FxHashMap<K, V>;
+
+/// A set of such keys.
+pub(crate) type IdSet<K> = rustc_hash::FxHashSet<K>;
+
 /// Position of a record in a partition, from 0. `Offset(-1)` never occurs in a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Offset(pub i64);

@@ -176,8 +176,11 @@ pub(crate) const SHARE_UNKNOWN_PARTITIONS_MAX: usize = 1_000;
 /// their partitions in each request.
 pub const SESSIONS_BYTES_PER_SHARD: usize = 64 << 20;
 
-/// Memory of a single fetch session, in bytes: some sixteen thousand partitions, all of which the
-/// shortest request has a shard look at.
+/// Memory of the watches that a shard's connections keep between their fetches, in bytes. A
+/// partition takes 200 to 400. Beyond it, each fetch of a connection visits all its partitions.
+pub(crate) const WATCH_BYTES_PER_SHARD: usize = 64 << 20;
+
+/// Memory of a single fetch session, in bytes: some sixteen thousand partitions.
 pub const SESSION_BYTES_MAX: usize = 8 << 20;
 
 /// What a partition takes in a fetch session, in bytes, about: itself with its place there, and as

@@ -76,6 +76,12 @@ pub const COMMIT_DELAY_MAX_NS: u64 = 800_000;
 /// Partitions of a fetch that are read in one round, and whose owners are asked at a time.
 pub const PARTITIONS_READ_AT_ONCE: usize = 1024;
 
+/// A consumer has watches on at most twice the partitions that it last asked for, and so many more.
+pub(crate) const SPARE_WATCH_SLOTS: usize = 64;
+
+/// The memory that the owner of a partition needs for a watch on it, in bytes.
+pub(crate) const OWNER_BYTES_PER_WATCH: usize = 48;
+
 /// The longest sleep of the `flush.ms` timer, after which it reads the setting again.
 pub const FLUSH_TIMER_STEP: std::time::Duration = std::time::Duration::from_secs(1);
 

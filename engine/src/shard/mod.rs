@@ -59,7 +59,12 @@ use std::{
 };
 
 pub use self::{
-    api::{calls, query, reads, statistics::LogSample},
+    api::{
+        calls,
+        fetch_watch::{FetchStatistics, FetchWatch, Pending},
+        query, reads,
+        statistics::LogSample,
+    },
     context::{log_directory::LogDirectory, owner::owner_in_cluster},
     delivery::{
         receipt::{DownloadBudget, Receipt},

@@ -62,6 +62,18 @@ impl<E: Env> Shard<E> {
         async move { join.wait().await.pop().flatten().map(Envelope::open) }
     }
 
+    /// Runs `work` on the shard `to`, after the requests that are in its queue. It has no response,
+    /// and a later request may overtake it.
+    pub(super) fn run_on(&self, to: ShardId, work: impl FnOnce(&Self) + Send + Sync + 'static) {
+        if to == self.id() {
+            return work(self);
+        }
+        let handler: Handler<E> = Box::new(|shard, _, _| work(shard));
+        let (from, request) = (self.id(), Envelope::new(handler));
+        self.postbox().count_hop();
+        self.postbox().post_message(to, ShardMessage::Request { from, token: 0, request });
+    }
+
     async fn send_to_other(&self, to: ShardId, request: impl Request<E>) -> Join<Envelope> {
         let handler: Handler<E> =
             Box::new(|shard, from, token| shard.respond(from, token, request));

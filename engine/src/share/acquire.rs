@@ -48,14 +48,6 @@ impl Acquisition {
         self.session
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.is_empty
-    }
-
-    pub(crate) fn has_min_bytes(&self) -> bool {
-        self.limits.min_bytes > 1
-    }
-
     pub(crate) fn is_full(&self) -> bool {
         self.limits.max_records <= 0
     }

@@ -30,7 +30,7 @@ use crate::{
     handler::{Broker, DecodedRequests, LoginTurns, ProducerIds, Semaphore, Settings},
     limits,
     recorder::{Recorder, Refusal},
-    session::Sessions,
+    session::{Sessions, watch::WatchBudget},
     wire::Encoder,
 };
 
@@ -203,6 +203,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
         long_frames: Semaphore::new(limits::LONG_FRAMES_BYTES_PER_SHARD),
         decoded: DecodedRequests::scaled(scale),
         share_downloads: DownloadBudget::new(scale.apply(limits::SHARE_DOWNLOAD_BYTES_PER_SHARD)),
+        watch_budget: WatchBudget::new(scale.apply(limits::WATCH_BYTES_PER_SHARD)),
         describing: Semaphore::new(1),
         deleting: Semaphore::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(sessions),

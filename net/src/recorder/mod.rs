@@ -92,9 +92,19 @@ impl Recorder {
 
     /// A read of a partition of `topic` has returned these bytes, or has failed.
     pub(crate) fn fetched(&self, topic: TopicId, bytes: Option<usize>) {
+        self.fetch_of(topic, 1);
+        self.fetch_result(topic, bytes);
+    }
+
+    /// Counts a Fetch of `partitions` partitions of `topic`.
+    pub(crate) fn fetch_of(&self, topic: TopicId, partitions: usize) {
+        self.add_traffic(topic, &Traffic { fetches: partitions as u64, ..Traffic::default() });
+    }
+
+    /// Adds the result of one of those partitions: its bytes, or `None` for an error.
+    pub(crate) fn fetch_result(&self, topic: TopicId, bytes: Option<usize>) {
         let (bytes_out, failed_fetches) = (bytes.unwrap_or(0) as u64, bytes.is_none().into());
-        let traffic = Traffic { bytes_out, fetches: 1, failed_fetches, ..Traffic::default() };
-        self.add_traffic(topic, &traffic);
+        self.add_traffic(topic, &Traffic { bytes_out, failed_fetches, ..Traffic::default() });
     }
 
     fn add_traffic(&self, topic: TopicId, traffic: &Traffic) {

@@ -11,13 +11,14 @@ mod partitions;
 pub(crate) mod share;
 #[cfg(test)]
 mod tests;
+pub(crate) mod watch;
 
 use std::{
     cell::{Cell, RefCell, RefMut},
     collections::HashMap,
     hash::{BuildHasher, RandomState},
     ops::Range,
-    rc::Rc,
+    rc::{Rc, Weak},
     task::{Context, Poll, Waker},
 };
 
@@ -80,6 +81,13 @@ pub struct ActiveFetch {
     session: Rc<Session>,
     /// The number of the next request.
     epoch: i32,
+}
+
+/// Stands for one request of one session.
+pub(crate) struct SessionMark {
+    session: Weak<Session>,
+    /// The number of the request after it.
+    next_epoch: i32,
 }
 
 /// What a request gets that goes on with a session.
@@ -269,15 +277,29 @@ impl Drop for Session {
     }
 }
 
+fn epoch_after(epoch: i32) -> i32 {
+    epoch.checked_add(1).unwrap_or(1)
+}
+
 impl ActiveFetch {
     /// Supersedes the active fetch of `session`.
     fn next(session: Rc<Session>) -> Self {
-        let epoch = session.epoch.get().checked_add(1).unwrap_or(1);
+        let epoch = epoch_after(session.epoch.get());
         session.epoch.set(epoch);
         if let Some(waiting) = session.waiting.take() {
             waiting.wake();
         }
         Self { session, epoch }
+    }
+
+    pub(crate) fn mark(&self) -> SessionMark {
+        SessionMark { session: Rc::downgrade(&self.session), next_epoch: self.epoch }
+    }
+
+    /// Whether `mark` stands for the request just before this one.
+    pub(crate) fn follows(&self, mark: &SessionMark) -> bool {
+        std::ptr::eq(mark.session.as_ptr(), Rc::as_ptr(&self.session))
+            && epoch_after(mark.next_epoch) == self.epoch
     }
 
     /// The session's id.

@@ -50,14 +50,24 @@ impl<K: Hash + Eq, V> Numbered<K, V> {
         value
     }
 
-    /// Whether the number is in use.
-    pub(super) fn has(&self, number: u32) -> bool {
-        self.values[number as usize].is_some()
+    /// The number of values.
+    pub(super) fn len(&self) -> usize {
+        self.numbers.len()
+    }
+
+    /// The numbers that are in use.
+    pub(super) fn numbers(&self) -> impl Iterator<Item = u32> {
+        (0..).zip(&self.values).filter(|(_, value)| value.is_some()).map(|(number, _)| number)
+    }
+
+    /// The value of a number that has been in use, if it still is.
+    pub(super) fn at(&self, number: u32) -> Option<&V> {
+        self.values[number as usize].as_ref()
     }
 
     /// The value of a number that is in use.
     pub(super) fn get(&self, number: u32) -> &V {
-        self.values[number as usize].as_ref().expect("the number is in use")
+        self.at(number).expect("the number is in use")
     }
 
     /// As [`Numbered::get`], to change it.

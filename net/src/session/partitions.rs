@@ -1,8 +1,8 @@
 //! The partitions of one session: what their reader asks for, what it was told last, and whose turn
 //! it is.
 //!
-//! Invariant: a request that names no new topic or partition allocates nothing here, nor does the
-//! choice of what its answer tells.
+//! A request costs what it changes, and a response what it reports. Neither allocates here unless
+//! it is larger than all before it.
 
 use std::borrow::Cow;
 
@@ -28,11 +28,13 @@ pub struct Partitions {
     topics: Numbered<Box<[u8]>, Topic<'static>>,
     /// By the number of their topic and their index.
     known: Numbered<(u32, i32), Known>,
-    /// Numbers of `known`. What comes first may fill an answer alone.
-    order: Vec<u32>,
+    /// The turn of the next partition that goes to the end of the order.
+    next_turn: u64,
+    /// The numbers that the last request has added, changed or removed, or that had a new turn.
+    changed: Vec<u32>,
     /// Those that the answer in the making tells of.
     news: Vec<u32>,
-    /// Those of which it has records: their next turn is behind all others.
+    /// Those with records in the last response. Their next turn is behind all others.
     served: Vec<u32>,
     /// Bytes of the topics' names.
     names_bytes: usize,
@@ -46,7 +48,9 @@ struct Known {
     high_watermark: i64,
     /// Start of the log that it was told, or -1.
     log_start: i64,
-    is_served: bool,
+    /// The partition with the lowest turn is read first, and may fill a response alone.
+    turn: u64,
+    is_changed: bool,
 }
 
 impl Known {
@@ -82,21 +86,35 @@ impl Partitions {
     /// How many there are.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.order.len()
+        self.known.len()
     }
 
     /// Whether there is none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.order.is_empty()
+        self.len() == 0
     }
 
     /// Topic and request of each, in the order of their turn.
     pub fn iter(&self) -> impl Iterator<Item = (&Topic<'static>, &FetchPartition)> {
-        self.order.iter().map(|number| {
-            let known = self.known.get(*number);
-            (self.topics.get(known.topic), &known.asked)
-        })
+        self.in_turn().into_iter().filter_map(|number| self.get(number)).map(|it| (it.0, it.1))
+    }
+
+    /// The numbers of all, in the order of their turn.
+    pub(crate) fn in_turn(&self) -> Vec<u32> {
+        let mut numbers: Vec<_> = self.known.numbers().collect();
+        numbers.sort_unstable_by_key(|number| self.known.get(*number).turn);
+        numbers
+    }
+
+    /// The numbers for which [`Partitions::get`] may differ since the previous request.
+    pub(crate) fn changed(&self) -> &[u32] {
+        &self.changed
+    }
+
+    /// The topic, the request and the turn of a partition, unless it has been removed.
+    pub(crate) fn get(&self, number: u32) -> Option<(&Topic<'static>, &FetchPartition, u64)> {
+        self.known.at(number).map(|it| (self.topics.get(it.topic), &it.asked, it.turn))
     }
 
     /// Memory that they take, a fetch of all of them included, in bytes, about.
@@ -115,6 +133,14 @@ impl Partitions {
 
     /// Takes over what a request changes.
     pub(super) fn change(&mut self, request: &FetchRequest<'_>) {
+        while let Some(number) = self.changed.pop() {
+            if self.known.at(number).is_some() {
+                self.known.get_mut(number).is_changed = false;
+            }
+        }
+        while let Some(number) = self.served.pop() {
+            self.note_change(number);
+        }
         self.ask(&request.topics, &[]);
         self.forget(&request.forgotten);
     }
@@ -151,57 +177,67 @@ impl Partitions {
     fn ask_one(&mut self, topic: u32, asked: FetchPartition) -> &mut Known {
         let key = (topic, asked.index);
         let number = self.known.find(&key).unwrap_or_else(|| {
-            let known = Known { topic, asked, high_watermark: -1, log_start: -1, is_served: false };
-            let number = self.known.add(key, known);
-            self.order.push(number);
+            let (turn, is_changed) = (self.next_turn, false);
+            self.next_turn += 1;
             self.topics.get_mut(topic).partitions += 1;
-            number
+            let known = Known { topic, asked, high_watermark: -1, log_start: -1, turn, is_changed };
+            self.known.add(key, known)
         });
+        self.note_change(number);
         let known = self.known.get_mut(number);
         known.asked = asked;
         known
     }
 
-    /// Drops the partitions that a request names.
-    fn forget(&mut self, forgotten: &Grouped<'_, i32>) {
-        let (mut named, mut is_any) = (Topic::default(), false);
-        for item in forgotten.iter() {
-            match item {
-                Item::Topic(next) => named = next,
-                Item::Partition(index) => is_any |= self.forget_one(&named, index),
-            }
-        }
-        if is_any {
-            self.order.retain(|number| self.known.has(*number));
+    fn note_change(&mut self, number: u32) {
+        if !std::mem::replace(&mut self.known.get_mut(number).is_changed, true) {
+            self.changed.push(number);
         }
     }
 
-    fn forget_one(&mut self, named: &Topic<'_>, index: i32) -> bool {
-        let Some(number) = self.topics.find(key_of(named)) else { return false };
-        if self.known.remove(&(number, index)).is_none() {
-            return false;
+    /// Drops the partitions that a request names.
+    fn forget(&mut self, forgotten: &Grouped<'_, i32>) {
+        let mut named = Topic::default();
+        for item in forgotten.iter() {
+            match item {
+                Item::Topic(next) => named = next,
+                Item::Partition(index) => self.forget_one(&named, index),
+            }
         }
+    }
+
+    fn forget_one(&mut self, named: &Topic<'_>, index: i32) {
+        let Some(number) = self.topics.find(key_of(named)) else { return };
+        let Some(known) = self.known.find(&(number, index)) else { return };
+        self.note_change(known);
+        self.known.remove(&(number, index));
         let topic = self.topics.get_mut(number);
         topic.partitions -= 1;
         if topic.partitions == 0 {
             self.names_bytes -= named.name.len();
             self.topics.remove(key_of(named));
         }
-        true
     }
 
     /// Leaves in `answers`, one for each partition in the order of their turn, what their reader
     /// does not know yet. Those with records give their turn to the others, so that none starves
     /// behind one that fills every answer.
     pub fn choose_news(&mut self, answers: &mut Answers<'_>) {
-        assert_eq!(answers.len(), self.order.len(), "each partition has its answer");
+        self.choose_news_among(&self.in_turn(), answers);
+    }
+
+    /// As [`Partitions::choose_news`], where only the partitions with these numbers can have any.
+    pub(crate) fn choose_news_among(&mut self, numbers: &[u32], answers: &mut Answers<'_>) {
+        assert_eq!(answers.len(), numbers.len(), "each partition has its answer");
         self.news.clear();
-        let mut order = self.order.iter();
+        self.served.clear();
+        let mut numbers = numbers.iter();
         answers.retain(|data| {
-            let number = *order.next().expect("as many as answers");
+            let number = *numbers.next().expect("as many as answers");
             let known = self.known.get_mut(number);
             if !data.records.is_empty() {
-                known.is_served = true;
+                known.turn = self.next_turn;
+                self.next_turn += 1;
                 self.served.push(number);
             }
             let is_news = known.tell(data);
@@ -210,18 +246,6 @@ impl Partitions {
             }
             is_news
         });
-        self.give_turns();
-    }
-
-    fn give_turns(&mut self) {
-        if self.served.is_empty() {
-            return;
-        }
-        self.order.retain(|number| !self.known.get(*number).is_served);
-        for &number in &self.served {
-            self.known.get_mut(number).is_served = false;
-        }
-        self.order.append(&mut self.served);
     }
 
     /// The topics of what [`Partitions::choose_news`] left, in its order.

@@ -7,6 +7,7 @@ use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     fmt,
+    rc::Rc,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -55,12 +56,20 @@ pub(crate) struct Session {
     pub(crate) holder: ShareSession<RealEnv>,
     next_epoch: i32,
     partitions: BTreeSet<TopicPartition>,
+    /// The version of the metadata in which the client may read all partitions, and their list.
+    admitted: Option<(u64, Rc<[TopicPartition]>)>,
     _counted: Counted,
 }
 
 impl Session {
     pub(crate) fn new(holder: ShareSession<RealEnv>, counted: Counted) -> Self {
-        Self { holder, next_epoch: 1, partitions: BTreeSet::new(), _counted: counted }
+        Self {
+            holder,
+            next_epoch: 1,
+            partitions: BTreeSet::new(),
+            admitted: None,
+            _counted: counted,
+        }
     }
 
     /// The partitions that its fetches read.
@@ -68,12 +77,32 @@ impl Session {
         &self.partitions
     }
 
+    /// The partitions that `admit` accepts. Once it has accepted all, it is asked again only when
+    /// they or the version of the metadata change.
+    pub(crate) fn admitted(
+        &mut self,
+        version: u64,
+        mut admit: impl FnMut(TopicPartition) -> bool,
+    ) -> Rc<[TopicPartition]> {
+        if let Some((_, all)) = self.admitted.as_ref().filter(|it| it.0 == version) {
+            return all.clone();
+        }
+        let admitted: Rc<[_]> = self.partitions.iter().copied().filter(|id| admit(*id)).collect();
+        self.admitted =
+            (admitted.len() == self.partitions.len()).then(|| (version, admitted.clone()));
+        admitted
+    }
+
     pub(crate) fn update(
         &mut self,
         added: impl Iterator<Item = TopicPartition>,
         forgotten: &[TopicPartition],
     ) {
+        let before = self.partitions.len();
         self.partitions.extend(added);
+        if self.partitions.len() > before || !forgotten.is_empty() {
+            self.admitted = None;
+        }
         for id in forgotten {
             self.partitions.remove(id);
             self.holder.forget(*id);
@@ -101,6 +130,7 @@ impl ShareSessions {
         let mut session = sessions.remove(member).ok_or(ErrorCode::ShareSessionNotFound)?;
         session.next_epoch = epoch.checked_add(1).unwrap_or(1);
         if epoch == OPENING_EPOCH {
+            session.admitted = None;
             for id in std::mem::take(&mut session.partitions) {
                 session.holder.forget(id);
             }

@@ -7,6 +7,7 @@
 pub mod calls;
 pub(super) mod connections;
 mod credit;
+pub(super) mod fetch_watch;
 mod mirror;
 mod produce;
 pub mod query;

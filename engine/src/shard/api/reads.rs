@@ -1,11 +1,7 @@
-//! Fetch across the partitions of all shards. A fetch reads immediately, and waits for a signal if
-//! there is too little data. It never polls.
+//! Reads partitions of all shards for a fetch, without waiting for records.
 //!
-//! As in Kafka, the response is sent when `min_bytes` are readable, a partition has an error, or
-//! `max_wait_ms` has passed. By KIP-74, the first batch of the first non-empty partition is
-//! returned even if it exceeds the size limits, so a consumer always makes progress.
-
-use std::{rc::Rc, time::Duration};
+//! By KIP-74, the first batch of the first non-empty partition is returned even if it exceeds the
+//! size limits, so a consumer always makes progress.
 
 use smallvec::SmallVec;
 
@@ -15,7 +11,6 @@ use crate::{
     io::{
         Env,
         buf::{Chain, Slice},
-        race,
     },
     limits,
     shard::{
@@ -26,10 +21,7 @@ use crate::{
             postbox::Waiter,
         },
         partition::reads::Reading,
-        sync::{
-            join::{Join, Slot},
-            signal::Signal,
-        },
+        sync::join::{Join, Slot},
     },
     types::{Offset, ProducerId, ShardId, TopicPartition},
 };
@@ -56,6 +48,23 @@ pub struct FetchRules {
 
 /// The result for each partition of a fetch. A single result needs no allocation.
 pub type FetchedAll = SmallVec<[Fetched; 1]>;
+
+/// One look at a partition.
+pub(super) struct Visit {
+    partition: TopicPartition,
+    read: ReadSpec,
+    pub(super) owner: ShardId,
+    /// The watch that it leaves, or zero.
+    watch: u64,
+    /// The caller's number for the partition.
+    pub(super) slot: usize,
+}
+
+impl Visit {
+    pub(super) fn new(wanted: FetchPartition, owner: ShardId, watch: u64, slot: usize) -> Self {
+        Self { partition: wanted.partition, read: wanted.read, owner, watch, slot }
+    }
+}
 
 impl Fetched {
     fn code(&self) -> ReadCode {
@@ -105,79 +114,38 @@ impl Fetched {
 }
 
 impl<E: Env> Shard<E> {
-    /// Reads all `wanted` partitions in order of priority, and waits as `rules` say. The response
-    /// has one entry per partition. Together they obey `max_bytes`, except for the first batch.
-    pub async fn fetch(&self, wanted: &[FetchPartition], rules: FetchRules) -> FetchedAll {
-        let wait_ns = u64::try_from(rules.max_wait_ms).unwrap_or(0) * 1_000_000;
-        let deadline_ns = self.env().monotonic_ns() + wait_ns;
-        let watch = Watch::new(self, wanted, wait_ns > 0);
-        // Any batch is worth a single byte: then reading tells as much as counting.
-        let counts = wait_ns > 0 && rules.min_bytes > 1;
-        loop {
-            watch.signal.rearm();
-            let is_time_up = || self.env().monotonic_ns() >= deadline_ns;
-            if !counts || is_time_up() || self.is_due(wanted, &watch, &rules).await {
-                let fetched = self.read_all(wanted, &watch, rules.max_bytes).await;
-                let bytes: usize = fetched.iter().map(|one| one.records.len()).sum();
-                // What was due by its count is not judged again: whole batches may come to less.
-                let is_enough = bytes >= rules.min_bytes || (counts && bytes > 0);
-                let is_final = fetched.iter().any(Fetched::is_final);
-                if is_enough || is_final || is_time_up() {
-                    return fetched;
-                }
-            }
-            let left_ns = deadline_ns.saturating_sub(self.env().monotonic_ns());
-            race(watch.signal.wait(), self.env().sleep(Duration::from_nanos(left_ns))).await;
-        }
-    }
-
-    /// Whether enough can be read, or something is wrong, by counting alone.
-    async fn is_due(
+    /// Counts the readable bytes of every partition.
+    pub(super) async fn count_all(
         &self,
-        wanted: &[FetchPartition],
-        watch: &Watch<'_, E>,
-        rules: &FetchRules,
-    ) -> bool {
+        wanted: &[Visit],
+    ) -> impl Iterator<Item = Fetched> + use<E> {
         let join = Join::new(wanted.len());
         for (index, one) in wanted.iter().enumerate() {
-            let owner = self.owner(one.partition);
             let slot = join.slot(index);
-            if owner != self.id() {
-                self.ask_read(owner, one, one.read, true, slot, watch.token).await;
+            if one.owner != self.id() {
+                self.ask_read(one, one.read, true, slot).await;
                 continue;
             }
             let counted = self.find(one.partition).map(|partition| {
-                partition.watch(self.id(), watch.token);
+                partition.visit(self.id(), one.watch);
                 partition.count(&one.read)
             });
             slot.fulfil(
                 counted.unwrap_or_else(|| Fetched::of_failure(self.absence(one.partition))),
             );
         }
-        let mut bytes = 0_usize;
-        for counted in join.wait().await {
-            match counted.filter(|counted| !counted.is_final()) {
-                Some(counted) => bytes = bytes.saturating_add(counted.readable_bytes),
-                None => return true,
-            }
-        }
-        bytes >= rules.min_bytes
+        join.wait().await.into_iter().map(or_not_owner)
     }
 
     /// Reads every partition once, within `max_bytes` together.
-    async fn read_all(
-        &self,
-        wanted: &[FetchPartition],
-        watch: &Watch<'_, E>,
-        max_bytes: usize,
-    ) -> FetchedAll {
+    pub(super) async fn read_all(&self, wanted: &[Visit], max_bytes: usize) -> FetchedAll {
         let mut fetched = FetchedAll::new();
         let mut kept_bytes = 0;
         while fetched.len() < wanted.len() {
             let rest = &wanted[fetched.len()..];
             // A round allocates for all partitions that it is given, and may read only one.
             let rest = &rest[..rest.len().min(limits::PARTITIONS_READ_AT_ONCE)];
-            let mut round = self.read_some(rest, watch, kept_bytes, max_bytes).await;
+            let mut round = self.read_some(rest, kept_bytes, max_bytes).await;
             assert!(!round.is_empty(), "each round brings the answer forward");
             kept_bytes = keep_within(&mut round, rest, kept_bytes, max_bytes);
             if fetched.is_empty() {
@@ -192,13 +160,7 @@ impl<E: Env> Shard<E> {
 
     /// Reads as many of `wanted`, from the first on, as fit into the rest of the response. A read
     /// on another shard counts with its full limit until its response arrives.
-    async fn read_some(
-        &self,
-        wanted: &[FetchPartition],
-        watch: &Watch<'_, E>,
-        kept_bytes: usize,
-        max_bytes: usize,
-    ) -> FetchedAll {
+    async fn read_some(&self, wanted: &[Visit], kept_bytes: usize, max_bytes: usize) -> FetchedAll {
         let (mut left_bytes, mut asked_bytes) = (max_bytes.saturating_sub(kept_bytes), 0);
         let mut is_begun = kept_bytes > 0;
         let mut is_asking = false;
@@ -214,9 +176,8 @@ impl<E: Env> Shard<E> {
             // If no records fit, only the offsets are returned. The first read returns at least one
             // batch.
             let looks = read.max_bytes == 0 && is_begun;
-            let owner = self.owner(one.partition);
-            if owner == self.id() {
-                let mut fetched = self.read_here(one.partition, &read, looks, watch).await;
+            if one.owner == self.id() {
+                let mut fetched = self.read_here(one, &read, looks).await;
                 if fetched.records.len() > read.max_bytes as usize {
                     if is_begun {
                         fetched.records = Chain::new();
@@ -231,47 +192,29 @@ impl<E: Env> Shard<E> {
             } else {
                 asked_bytes += read.max_bytes as usize;
                 is_asking |= !looks;
-                self.ask_read(owner, one, read, looks, join.slot(index), watch.token).await;
+                self.ask_read(one, read, looks, join.slot(index)).await;
             }
             count = index + 1;
         }
         (count..wanted.len()).for_each(|index| drop(join.slot(index)));
-        let answers = join.wait().await.into_iter().take(count);
-        answers.map(|one| one.unwrap_or_else(|| Fetched::of_failure(Failure::NotOwner))).collect()
+        join.wait().await.into_iter().take(count).map(or_not_owner).collect()
     }
 
-    async fn read_here(
-        &self,
-        partition: TopicPartition,
-        read: &ReadSpec,
-        looks: bool,
-        watch: &Watch<'_, E>,
-    ) -> Fetched {
-        let Some(found) = self.find(partition) else {
-            return Fetched::of_failure(self.absence(partition));
+    async fn read_here(&self, one: &Visit, read: &ReadSpec, looks: bool) -> Fetched {
+        let Some(found) = self.find(one.partition) else {
+            return Fetched::of_failure(self.absence(one.partition));
         };
-        // Watching before reading, so that no move between the two is missed.
-        if watch.token != 0 {
-            found.watch(self.id(), watch.token);
-        }
+        found.visit(self.id(), one.watch);
         if looks { found.look(read) } else { found.read(read).await }
     }
 
-    async fn ask_read(
-        &self,
-        owner: ShardId,
-        one: &FetchPartition,
-        read: ReadSpec,
-        counts: bool,
-        slot: Slot<Fetched>,
-        watch: u64,
-    ) {
-        let partition = key_of(one.partition);
+    async fn ask_read(&self, one: &Visit, read: ReadSpec, counts: bool, slot: Slot<Fetched>) {
+        let (partition, watch) = (key_of(one.partition), one.watch);
         let message = |token| {
             let header = Header::Read { token, partition, read, counts, watch };
             self.postbox().frame(&header, Chain::new())
         };
-        self.send_request(owner, Waiter::Read(slot), message).await;
+        self.send_request(one.owner, Waiter::Read(slot), message).await;
     }
 
     /// Serves a read of another shard. A read from disk gets a task of its own, so that it does not
@@ -289,9 +232,7 @@ impl<E: Env> Shard<E> {
             let failed = Fetched::of_failure(self.absence(partition));
             return self.post_read(to, token, failed);
         };
-        if watch != 0 {
-            partition.watch(to, watch);
-        }
+        partition.visit(to, watch);
         if counts {
             return self.post_read(to, token, partition.count(&read));
         }
@@ -319,12 +260,17 @@ impl<E: Env> Shard<E> {
     }
 }
 
+/// A shard that has ended gives no response.
+fn or_not_owner(response: Option<Fetched>) -> Fetched {
+    response.unwrap_or_else(|| Fetched::of_failure(Failure::NotOwner))
+}
+
 /// Drops whole batches that exceed the limits of the response and of its partitions, in order of
 /// priority. Returns the bytes that are kept, including `kept_before`. The response's first batch
 /// is kept whatever its size, so that a consumer always makes progress (KIP-74).
 fn keep_within(
     fetched: &mut [Fetched],
-    wanted: &[FetchPartition],
+    wanted: &[Visit],
     kept_before: usize,
     max_bytes: usize,
 ) -> usize {
@@ -351,42 +297,4 @@ fn whole_batches(records: &Chain, max_bytes: usize, needs_one: bool) -> usize {
         end = next;
     }
     end
-}
-
-/// The interest of one waiting fetch, given up when it ends however it ends.
-struct Watch<'a, E: Env> {
-    shard: &'a Shard<E>,
-    wanted: &'a [FetchPartition],
-    signal: Rc<Signal>,
-    /// Names the watch to partitions; 0 when the fetch does not wait.
-    token: u64,
-}
-
-impl<'a, E: Env> Watch<'a, E> {
-    fn new(shard: &'a Shard<E>, wanted: &'a [FetchPartition], waits: bool) -> Self {
-        let signal = Rc::<Signal>::default();
-        let token = if waits { shard.inner.partitions.watches().add(signal.clone()) } else { 0 };
-        Self { shard, wanted, signal, token }
-    }
-}
-
-impl<E: Env> Drop for Watch<'_, E> {
-    fn drop(&mut self) {
-        if self.token == 0 {
-            return;
-        }
-        self.shard.inner.partitions.watches().remove(self.token);
-        for one in self.wanted {
-            let owner = self.shard.owner(one.partition);
-            if owner == self.shard.id() {
-                if let Some(partition) = self.shard.find(one.partition) {
-                    partition.unwatch(owner, self.token);
-                }
-            } else {
-                let partition = key_of(one.partition);
-                let header = Header::Unwatch { watch: self.token, partition };
-                self.shard.postbox().post(owner, &header, Chain::new());
-            }
-        }
-    }
 }

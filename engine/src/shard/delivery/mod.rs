@@ -6,6 +6,7 @@
 
 mod dead_letters;
 mod deliveries;
+mod interests;
 mod letter_batch;
 pub(super) mod letter_write;
 mod log_reads;

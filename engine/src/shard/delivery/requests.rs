@@ -6,11 +6,12 @@ use super::{
     Key,
     receipt::Receipt,
     share_partition::SharePartition,
-    values::{Delivered, DeliveryError},
+    values::{DeliveryError, Visited},
+    waiters::Availability,
 };
 use crate::{
     io::Env,
-    shard::{Shard, requests::Request, routing::Router},
+    shard::{Shard, messaging::wake_up::WaitState, requests::Request, routing::Router},
     share::{Acknowledgement, Acquisition, SessionId},
     types::TopicPartition,
 };
@@ -31,7 +32,7 @@ fn attached<E: Env>(
 pub(super) struct Attach(pub(super) Key, pub(super) SessionId);
 
 impl<E: Env> Request<E> for Attach {
-    type Response = Result<(), DeliveryError>;
+    type Response = Result<Availability, DeliveryError>;
 
     /// The session is added at once, so that its [`Detach`] cannot come first.
     fn serve(self, shard: Shard<E>) -> impl Future<Output = Self::Response> + 'static {
@@ -40,10 +41,12 @@ impl<E: Env> Request<E> for Attach {
             let share = deliveries.get(&key).unwrap_or_else(|| {
                 SharePartition::begin(&deliveries, Router::new(shard), &partition, key)
             });
-            share.add_session(session);
-            share
+            (share.add_session(session), share)
         });
-        async move { share?.confirmed().await }
+        async move {
+            let (availability, share) = share?;
+            share.confirmed().await.map(|()| availability)
+        }
     }
 }
 
@@ -85,6 +88,7 @@ impl<E: Env> Request<E> for Acknowledge {
 pub(super) struct Visit {
     pub(super) group: Arc<str>,
     pub(super) session: SessionId,
+    pub(super) state: Arc<WaitState>,
     pub(super) partitions: Vec<TopicPartition>,
 }
 
@@ -93,7 +97,10 @@ impl Visit {
         &self,
         shard: &Shard<E>,
     ) -> impl Iterator<Item = Result<Rc<SharePartition<E>>, DeliveryError>> {
-        self.partitions.iter().map(|id| attached(shard, &(*id, self.group.clone()), self.session))
+        self.partitions.iter().map(|id| {
+            shard.inner.partitions.watches().count_visit();
+            attached(shard, &(*id, self.group.clone()), self.session)
+        })
     }
 }
 
@@ -102,18 +109,21 @@ pub(super) struct Acquire {
     pub(super) visit: Visit,
     pub(super) acquisition: Acquisition,
     pub(super) receipt: Receipt,
-    pub(super) waits: bool,
 }
 
 impl<E: Env> Request<E> for Acquire {
     /// There is a result for each partition that was visited.
-    type Response = (Acquisition, Vec<Result<Option<Delivered>, DeliveryError>>);
+    type Response = (Acquisition, Vec<Visited>);
 
     async fn serve(self, shard: Shard<E>) -> Self::Response {
         let (mut acquisition, mut results) = (self.acquisition, Vec::new());
         for share in self.visit.shares(&shard) {
-            let visit = async { share?.acquire(&mut acquisition, &self.receipt, self.waits).await };
-            results.push(visit.await);
+            results.push(match share {
+                Ok(share) => {
+                    share.acquire(&mut acquisition, &self.receipt, &self.visit.state).await
+                }
+                Err(error) => Visited { outcome: Err(error), is_waiter: false },
+            });
             if acquisition.is_full() {
                 break;
             }
@@ -129,11 +139,11 @@ impl<E: Env> Request<E> for Measure {
     type Response = Result<usize, DeliveryError>;
 
     async fn serve(self, shard: Shard<E>) -> Self::Response {
-        self.0.shares(&shard).map(|share| share?.measure(self.0.session)).sum()
+        self.0.shares(&shard).map(|share| share?.measure(self.0.session, &self.0.state)).sum()
     }
 }
 
-/// Says that a fetch has ended.
+/// Takes the session out of the waiters, and wakes the next one in its place.
 pub(super) struct StopWaiting(pub(super) Visit);
 
 impl<E: Env> Request<E> for StopWaiting {

@@ -1,26 +1,27 @@
 //! A share session, on the shard of its connection: the holder of locks in any shard's partitions.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    rc::Rc,
-    sync::Arc,
-    time::Duration,
-};
+use std::{rc::Rc, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 
 use super::{
     Deliveries,
     dead_letters::check_topic_name,
+    interests::Interests,
     receipt::{DownloadBudget, Receipt},
     requests::{Acknowledge, Acquire, Attach, Detach, Measure, StopWaiting, Visit},
     values::{CachedSettings, Delivered, DeliveryError},
+    waiters::Availability,
 };
 use crate::{
     config::ShareSettings,
     io::{Env, race},
     limits::{SHARE_RETRY_PAUSE, SHARE_TOKEN_CHECK_INTERVAL},
-    shard::{routing::Router, sync::signal::Signal},
+    shard::{
+        messaging::wake_up::{Intent, WaitState},
+        routing::Router,
+        sync::signal::Signal,
+    },
     share::{Acknowledgement, Acquisition, FetchLimits, SessionId},
     types::{ShardId, TopicPartition},
 };
@@ -36,10 +37,8 @@ pub struct ShareSession<E: Env> {
     id: SessionId,
     settings: CachedSettings,
     woken: Rc<Signal>,
-    /// The partitions in which it may have locks, and whether it may fetch them without attaching.
-    attached: BTreeMap<TopicPartition, bool>,
-    /// The partitions in which the current fetch may be among the waiters.
-    awaited: BTreeSet<TopicPartition>,
+    state: Arc<WaitState>,
+    interests: Interests,
     fetches: usize,
     /// When its partitions last had to attach again, on the monotonic clock.
     checked_at: Duration,
@@ -60,8 +59,8 @@ impl<E: Env> ShareSession<E> {
             group,
             settings: CachedSettings::default(),
             woken,
-            attached: BTreeMap::new(),
-            awaited: BTreeSet::new(),
+            state: Arc::default(),
+            interests: Interests::default(),
             fetches: 0,
         }
     }
@@ -71,7 +70,7 @@ impl<E: Env> ShareSession<E> {
     /// # Panics
     /// If the session has fetched already.
     pub fn spare_last_attempts(&mut self) {
-        assert!(self.attached.is_empty(), "the ID of a session with locks does not change");
+        assert!(self.interests.is_empty(), "the ID of a session with locks does not change");
         self.id.spares_last_attempt = true;
     }
 
@@ -95,10 +94,8 @@ impl<E: Env> ShareSession<E> {
     /// Notes that the consumer has given up a partition. Its locks stay, but the group's offsets
     /// may be reset before it fetches the partition again.
     pub fn forget(&mut self, partition: TopicPartition) {
-        if self.deliveries.image().topic_by_id(partition.topic).is_none() {
-            self.attached.remove(&partition);
-        }
-        self.attached.entry(partition).and_modify(|is_ready| *is_ready = false);
+        let is_deleted = self.deliveries.image().topic_by_id(partition.topic).is_none();
+        self.interests.forget(partition, is_deleted);
     }
 
     /// Applies all of the acknowledgements or none, and succeeds once they are durable.
@@ -134,8 +131,10 @@ impl<E: Env> ShareSession<E> {
         wait: Duration,
         receipt: &Receipt,
     ) -> Results {
+        let dropped = self.interests.want(wanted);
+        self.stop_waiting(dropped).await;
         // Each partition comes first in turn, so that a backlog in one does not starve the others.
-        let (last, first) = wanted.split_at(self.fetches % wanted.len().max(1));
+        let first = wanted.get(self.fetches % wanted.len().max(1)).copied();
         self.fetches = self.fetches.wrapping_add(1);
         let env = self.deliveries.env().clone();
         let now = || Duration::from_nanos(env.monotonic_ns());
@@ -143,50 +142,58 @@ impl<E: Env> ShareSession<E> {
         // A session can outlive a reset of the offsets. At the log's end, no save shows that.
         if now() - self.checked_at >= SHARE_TOKEN_CHECK_INTERVAL {
             self.checked_at = now();
-            self.attached.values_mut().for_each(|is_ready| *is_ready = false);
+            self.interests.expire_attachments();
         }
-        let results = loop {
+        let intent = if limits.min_bytes > 1 { Intent::Measure } else { Intent::Take };
+        let mut has_slept = false;
+        loop {
             self.woken.rearm();
-            let mut results = self.attach(wanted).await;
+            self.state.begin_round();
+            let mut results = self.attach().await;
             let waits = now() < until && !results.iter().any(|it| ends_wait(&it.1));
-            let ready = first.iter().chain(last).copied().filter(|id| self.is_ready(*id));
-            let visits = self.visits(ready);
+            let (visits, mut left_out) = (self.visits(self.interests.due(first)), Vec::new());
             if !waits || self.has_bytes(&visits, limits.min_bytes).await {
-                self.acquire(visits, limits, receipt, waits, &mut results).await;
+                left_out = self.acquire(visits, limits, receipt, &mut results).await;
             }
             if !waits || results.iter().any(|it| ends_wait(&it.1)) {
-                break results;
+                // The partition that has woken this fetch may be among those that it left out.
+                if has_slept {
+                    self.stop_waiting(left_out).await;
+                }
+                return results;
             }
             let left = until.saturating_sub(now());
             let retries = !results.is_empty() || receipt.has_lacked_memory();
             let pause = if retries { left.min(SHARE_RETRY_PAUSE) } else { left };
-            race(self.woken.wait(), env.sleep(pause)).await;
-        };
-        let awaited = std::mem::take(&mut self.awaited);
-        for (owner, visit) in self.visits(awaited.into_iter()) {
-            self.router.tell(owner, StopWaiting(visit)).await;
+            if self.state.begin_sleep(intent) {
+                has_slept = true;
+                race(self.woken.wait(), env.sleep(pause)).await;
+            }
         }
-        results
     }
 
-    fn is_ready(&self, partition: TopicPartition) -> bool {
-        self.attached.get(&partition) == Some(&true)
+    async fn stop_waiting(&mut self, partitions: Vec<TopicPartition>) {
+        partitions.iter().for_each(|id| self.interests.set_waiter(*id, false));
+        for (owner, visit) in self.visits(partitions) {
+            self.router.tell(owner, StopWaiting(visit)).await;
+        }
     }
 
     /// Attaches to all new partitions at once. Returns the failures.
-    async fn attach(&mut self, wanted: &[TopicPartition]) -> Results {
-        let new: Vec<_> = wanted.iter().copied().filter(|id| !self.is_ready(*id)).collect();
-        self.attached.extend(new.iter().map(|id| (*id, false)));
+    async fn attach(&mut self) -> Results {
+        let new = self.interests.unattached();
         let outcomes = join_all(new.iter().map(|id| self.attach_one(*id))).await;
         let mut failures = Results::new();
         for (id, outcome) in new.into_iter().zip(outcomes) {
-            self.attached.insert(id, outcome.is_ok());
-            failures.extend(outcome.err().map(|error| (id, Err(error))));
+            match outcome {
+                Ok(availability) => self.interests.attach(id, availability),
+                Err(error) => failures.push((id, Err(error))),
+            }
         }
         failures
     }
 
-    async fn attach_one(&self, id: TopicPartition) -> Result<(), DeliveryError> {
+    async fn attach_one(&self, id: TopicPartition) -> Result<Availability, DeliveryError> {
         let ask =
             || self.router.ask(self.router.owner(id), Attach((id, self.group.clone()), self.id));
         let response = match ask().await {
@@ -198,15 +205,15 @@ impl<E: Env> ShareSession<E> {
     }
 
     /// Groups partitions by their shards. The shard of the first partition comes first.
-    fn visits(&self, partitions: impl Iterator<Item = TopicPartition>) -> Vec<(ShardId, Visit)> {
+    fn visits(&self, partitions: Vec<TopicPartition>) -> Vec<(ShardId, Visit)> {
         let mut visits: Vec<(ShardId, Visit)> = Vec::new();
         for id in partitions {
             let owner = self.router.owner(id);
             if let Some((_, visit)) = visits.iter_mut().find(|it| it.0 == owner) {
                 visit.partitions.push(id);
             } else {
-                let (group, session) = (self.group.clone(), self.id);
-                visits.push((owner, Visit { group, session, partitions: vec![id] }));
+                let (group, session, state) = (self.group.clone(), self.id, self.state.clone());
+                visits.push((owner, Visit { group, session, state, partitions: vec![id] }));
             }
         }
         visits
@@ -217,47 +224,46 @@ impl<E: Env> ShareSession<E> {
         let mut missing = if min_bytes > 1 { min_bytes } else { 0 };
         for (owner, visit) in visits {
             if missing > 0 {
-                self.awaited.extend(&visit.partitions);
-                let bytes = self.router.ask(*owner, Measure(visit.clone())).await;
-                missing = missing.saturating_sub(bytes.and_then(Result::ok).unwrap_or(missing));
+                let response = self.router.ask(*owner, Measure(visit.clone())).await;
+                let Some(Ok(bytes)) = response else { return true };
+                visit.partitions.iter().for_each(|id| self.interests.set_waiter(*id, true));
+                missing = missing.saturating_sub(bytes);
             }
         }
         missing == 0
     }
 
     /// Visits the shards in turn. Asking all at once would lock more than the response can hold.
+    /// Returns the partitions that it has left out.
     async fn acquire(
         &mut self,
         visits: Vec<(ShardId, Visit)>,
         limits: FetchLimits,
         receipt: &Receipt,
-        waits: bool,
         results: &mut Results,
-    ) {
-        let mut acquisition = Acquisition::new(self.id, limits);
+    ) -> Vec<TopicPartition> {
+        let (mut acquisition, mut left_out) = (Acquisition::new(self.id, limits), Vec::new());
         for (owner, visit) in visits {
             if acquisition.is_full() {
-                return;
+                left_out.extend(visit.partitions);
+                continue;
             }
-            let (partitions, mut is_waiting) = (visit.partitions.clone(), acquisition.is_empty());
-            let request = Acquire { visit, acquisition, receipt: receipt.clone(), waits };
-            let response = self.router.ask(owner, request).await;
-            let Some((continued, outcomes)) = response else { return };
+            let mut partitions = visit.partitions.clone().into_iter();
+            let request = Acquire { visit, acquisition, receipt: receipt.clone() };
+            let Some((continued, outcomes)) = self.router.ask(owner, request).await else { break };
             assert!(outcomes.len() <= partitions.len(), "a partition is visited once");
             acquisition = continued;
-            for (id, outcome) in partitions.into_iter().zip(outcomes) {
-                is_waiting &= waits && !matches!(outcome, Ok(Some(_)));
-                if is_waiting {
-                    self.awaited.insert(id);
-                } else {
-                    self.awaited.remove(&id);
+            for (visited, id) in outcomes.into_iter().zip(&mut partitions) {
+                self.interests.set_waiter(id, visited.is_waiter);
+                if matches!(visited.outcome, Err(DeliveryError::Fenced | DeliveryError::NOT_LEADER))
+                {
+                    self.interests.expire_attachment(id);
                 }
-                if matches!(outcome, Err(DeliveryError::Fenced | DeliveryError::NOT_LEADER)) {
-                    self.attached.insert(id, false);
-                }
-                results.extend(outcome.transpose().map(|outcome| (id, outcome)));
+                results.extend(visited.outcome.transpose().map(|outcome| (id, outcome)));
             }
+            left_out.extend(partitions);
         }
+        left_out
     }
 
     /// Ends the session, and waits until its locks are released.
@@ -267,7 +273,7 @@ impl<E: Env> ShareSession<E> {
 
     fn detach(&mut self) -> impl Future<Output = ()> + use<E> {
         let (router, group, session) = (self.router.clone(), self.group.clone(), self.id);
-        let partitions = std::mem::take(&mut self.attached).into_keys();
+        let partitions = std::mem::take(&mut self.interests).into_partitions();
         async move {
             let ask = |id| router.ask(router.owner(id), Detach((id, group.clone()), session));
             join_all(partitions.map(ask)).await;
@@ -284,7 +290,7 @@ impl<E: Env> Drop for ShareSession<E> {
     fn drop(&mut self) {
         self.deliveries.remove_session(self.id);
         // A shutdown ends all locks, and must not count as a failed delivery.
-        if !self.attached.is_empty() && !self.deliveries.is_stopping() {
+        if !self.interests.is_empty() && !self.deliveries.is_stopping() {
             let detach = self.detach();
             self.deliveries.env().spawn(detach);
         }

@@ -24,6 +24,13 @@ pub struct Delivered {
     pub leader_epoch: LeaderEpoch,
 }
 
+/// The result of a fetch's visit of one share-partition.
+pub(super) struct Visited {
+    pub(super) outcome: Result<Option<Delivered>, DeliveryError>,
+    /// Whether the session will be told of available records. Otherwise it must visit again.
+    pub(super) is_waiter: bool,
+}
+
 /// Why a share fetch or an acknowledgement has failed for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -1,51 +1,83 @@
-//! The share fetches that wait for records of one share-partition.
+//! The share sessions that have an interest in one share-partition, also between their fetches.
 //!
-//! Only one is woken at a time, because a record goes to one consumer. A fetch that was woken
-//! either visits the share-partition or says that it has stopped waiting, and both wake the next.
+//! They see in a flag whether records are available, so they visit only then. Only one sleeping
+//! fetch is woken at a time, because a record goes to one consumer. A fetch that was woken either
+//! visits the share-partition or leaves the waiters, and both wake the next.
 
-use std::{cell::RefCell, collections::VecDeque};
+use std::{
+    cell::RefCell,
+    collections::VecDeque,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::SeqCst},
+    },
+};
 
-use crate::share::SessionId;
+use crate::{
+    shard::messaging::wake_up::{Intent, WaitState},
+    share::SessionId,
+};
 
-/// What a fetch does when it is woken.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Intent {
-    Lock,
-    /// It compares the available bytes with its `min_bytes`, so it does not take the turn.
-    Measure,
+/// Whether a visit of a share-partition is worthwhile. It is current only while it has waiters.
+#[derive(Clone, Default)]
+pub(super) struct Availability(Arc<AtomicBool>);
+
+impl Availability {
+    pub(super) fn get(&self) -> bool {
+        self.0.load(SeqCst)
+    }
 }
 
 #[derive(Default)]
-pub(super) struct Waiters(RefCell<VecDeque<(SessionId, Intent)>>);
+pub(super) struct Waiters {
+    /// The one that was woken last comes last.
+    sessions: RefCell<VecDeque<(SessionId, Arc<WaitState>)>>,
+    availability: Availability,
+}
 
 impl Waiters {
     pub(super) fn is_empty(&self) -> bool {
-        self.0.borrow().is_empty()
+        self.sessions.borrow().is_empty()
     }
 
-    /// A session that is waiting already keeps its place.
-    pub(super) fn add(&self, session: SessionId, intent: Intent) {
-        let mut waiters = self.0.borrow_mut();
-        match waiters.iter_mut().find(|it| it.0 == session) {
-            Some(waiter) => waiter.1 = intent,
-            None => waiters.push_back((session, intent)),
+    pub(super) fn availability(&self) -> Availability {
+        self.availability.clone()
+    }
+
+    pub(super) fn set_available(&self, is_available: bool) {
+        if self.availability.get() != is_available {
+            self.availability.0.store(is_available, SeqCst);
+        }
+    }
+
+    /// A session that is a waiter already keeps its place.
+    pub(super) fn add(&self, session: SessionId, state: &Arc<WaitState>) {
+        let mut sessions = self.sessions.borrow_mut();
+        if !sessions.iter().any(|it| it.0 == session) {
+            sessions.push_back((session, state.clone()));
         }
     }
 
     pub(super) fn remove(&self, session: SessionId) {
-        self.0.borrow_mut().retain(|it| it.0 != session);
+        self.sessions.borrow_mut().retain(|it| it.0 != session);
     }
 
+    /// Notifies sessions until one is found asleep that will take the records.
     pub(super) fn wake_next(&self, wake: impl Fn(SessionId)) {
-        while let Some((session, intent)) = self.0.borrow_mut().pop_front() {
-            wake(session);
-            if intent == Intent::Lock {
-                return;
-            }
+        let mut sessions = self.sessions.borrow_mut();
+        let takes = |(session, state): &(SessionId, Arc<WaitState>)| {
+            state.notify().inspect(|_| wake(*session)) == Some(Intent::Take)
+        };
+        if let Some(woken) = sessions.iter().position(takes).and_then(|at| sessions.remove(at)) {
+            sessions.push_back(woken);
         }
     }
 
+    /// Has all sessions visit, so that they learn that the share-partition has ended.
     pub(super) fn wake_all(&self, wake: impl Fn(SessionId)) {
-        self.0.take().into_iter().for_each(|(session, _)| wake(session));
+        self.set_available(true);
+        for (session, state) in self.sessions.take() {
+            state.notify().inspect(|_| wake(session));
+        }
     }
 }

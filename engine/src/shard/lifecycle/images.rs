@@ -191,6 +191,7 @@ impl<E: Env> Shard<E> {
     /// Makes `image` the one that requests and coordinators see. Returns the one before.
     fn adopt(&self, image: &Arc<Image>) -> Arc<Image> {
         let before = self.inner.context.replace_image(image.clone());
+        self.inner.partitions.invalidate_watchers();
         self.inner.groups.see(image);
         self.forget_usage(image);
         self.tell_groups_of_topics(&before, image);

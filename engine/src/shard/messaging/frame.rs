@@ -54,7 +54,7 @@ pub enum Header {
         read: ReadSpec,
         /// Whether only to say how much there is to read.
         counts: bool,
-        /// The token to notify when the partition moves, if the requester may wait; else zero.
+        /// The watch that fires when the partition changes, or zero.
         watch: u64,
     },
     /// The response to `Read`; the bytes travel beside.
@@ -64,12 +64,12 @@ pub enum Header {
         /// What was found.
         result: ReadCode,
     },
-    /// A watched partition has moved.
+    /// There is news for a sleeping fetch.
     Moved {
-        /// The watch token of `Read`.
+        /// The token of its consumer.
         watch: u64,
     },
-    /// The watch is no longer of interest.
+    /// Removes a watch. Only programs on the released queues send it.
     Unwatch {
         /// The watch token of `Read`.
         watch: u64,

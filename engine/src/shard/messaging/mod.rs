@@ -8,3 +8,4 @@ pub mod message;
 pub(super) mod outlet;
 mod pending;
 pub(super) mod postbox;
+pub(super) mod wake_up;

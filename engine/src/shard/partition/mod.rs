@@ -20,11 +20,11 @@ pub(super) mod stalled;
 pub(super) mod table;
 mod transactions;
 pub(super) mod unopened;
+pub(super) mod watches;
 
 use std::{
     cell::{Cell, RefCell},
-    collections::{HashSet, VecDeque},
-    hash::{BuildHasherDefault, DefaultHasher},
+    collections::VecDeque,
     rc::Rc,
 };
 
@@ -39,22 +39,17 @@ use self::{
     stalled::Reserved,
     table::Table,
     transactions::{Purpose, TransactionalProducers},
+    watches::Watchers,
 };
 use crate::{
     batch::Accepted,
     error::Error,
-    io::{Env, buf::Chain},
+    io::Env,
     log::{AppendError, Appended, Log, LogOffsets},
     planted::{AnyBug, is_planted},
-    shard::{
-        context::Context, failure::Failure, messaging::frame::Header, values::produce::Produced,
-    },
-    types::{LeaderEpoch, Offset, ShardId, TopicPartition},
+    shard::{context::Context, failure::Failure, values::produce::Produced},
+    types::{LeaderEpoch, Offset, TopicPartition},
 };
-
-/// Fetches that wait for this partition to move, by the shard that they came to and their token
-/// there. Each comes and goes once per fetch, so it is found without a look at the others.
-type Watchers = HashSet<(ShardId, u64), BuildHasherDefault<DefaultHasher>>;
 
 /// Appended batches, each with its end, in the order of their ends.
 type Waiters = RefCell<VecDeque<(Offset, Appended, ProduceReply)>>;
@@ -91,7 +86,10 @@ pub(in crate::shard) struct Partition<E: Env> {
     tiered: Tiered,
     watchers: RefCell<Watchers>,
     pub(in crate::shard) listeners: Listeners,
+    /// The high watermark of which the watchers know.
     notified: Cell<Offset>,
+    /// The last stable offset and the log start of which they know.
+    notified_bounds: Cell<(Offset, Offset)>,
     table: Rc<Table<E>>,
     events: Box<dyn Events<E>>,
     has_follower_fetching: bool,
@@ -129,6 +127,7 @@ impl<E: Env> Partition<E> {
             watchers: RefCell::default(),
             listeners: Listeners::default(),
             notified: Cell::default(),
+            notified_bounds: Cell::default(),
             table,
             has_follower_fetching: events.has_follower_fetching(),
             events,
@@ -202,6 +201,7 @@ impl<E: Env> Partition<E> {
         self.follow_log();
         self.update_leader(|_, _| ());
         self.advanced(&self.log().offsets());
+        self.invalidate_watchers();
         before
     }
 
@@ -373,20 +373,21 @@ impl<E: Env> Partition<E> {
         if let Some((end, error)) = self.log().failure_behind() {
             self.fail_behind(end, error.kind().into());
         }
+        // Watchers come first, so that a fetch that follows an acknowledgement sees the records.
+        let (readable, is_failed) = (offsets.high_watermark(), self.log().failure().is_some());
+        assert!(readable >= self.notified.get(), "the high watermark never goes back");
+        let has_records = self.notified.replace(readable) != readable || is_failed;
+        let bounds = (offsets.last_stable_offset(), offsets.log_start());
+        if self.notified_bounds.replace(bounds) != bounds || has_records {
+            self.wake_readers();
+        }
         self.answer_up_to(&self.unanswered, offsets.ack_end());
         self.answer_up_to(&self.uncommitted, offsets.high_watermark());
         if let Some(subscription) = self.subscription() {
             subscription.wake();
         }
-        // Only readable records are news to a fetch; a failure must reach it as well.
-        let readable = offsets.high_watermark();
-        assert!(readable >= self.notified.get(), "the high watermark never goes back");
-        if self.notified.replace(readable) != readable || self.log().failure().is_some() {
-            self.notify_watchers();
-            self.listeners.log_moved();
-            if self.has_follower_fetching {
-                self.wake_feeds();
-            }
+        if has_records && self.has_follower_fetching {
+            self.wake_feeds();
         }
         self.retry_stalled();
     }
@@ -448,33 +449,6 @@ impl<E: Env> Partition<E> {
     pub(in crate::shard) fn is_settled(&self) -> bool {
         let offsets = self.log().offsets();
         self.stalled.borrow().is_empty() && offsets.high_watermark() == offsets.log_end()
-    }
-
-    /// Tells the fetch that `shard` calls `token` of the next move, once.
-    pub(in crate::shard) fn watch(&self, shard: ShardId, token: u64) {
-        assert_ne!(token, 0, "a fetch that does not wait has no token");
-        self.watchers.borrow_mut().insert((shard, token));
-    }
-
-    /// Takes back [`Partition::watch`].
-    pub(in crate::shard) fn unwatch(&self, shard: ShardId, token: u64) {
-        self.watchers.borrow_mut().remove(&(shard, token));
-    }
-
-    fn notify_watchers(&self) {
-        let mut watchers = self.watchers.take();
-        for (shard, token) in watchers.drain() {
-            if shard == self.context().id() {
-                self.table.watches().wake(token);
-            } else {
-                self.context().postbox().post(shard, &Header::Moved { watch: token }, Chain::new());
-            }
-        }
-        // Waking only schedules a task, so the set is still empty and its allocation is reused.
-        let mut place = self.watchers.borrow_mut();
-        if place.is_empty() {
-            *place = watchers;
-        }
     }
 }
 

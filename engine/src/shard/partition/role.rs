@@ -98,6 +98,7 @@ impl<E: Env> Partition<E> {
         if !self.is_replicated() && epoch > self.epoch() {
             self.epoch.set(epoch);
             self.listeners.end_leadership();
+            self.invalidate_watchers();
         }
     }
 

@@ -1,9 +1,7 @@
 //! The open partitions of a shard, and what they share.
 
 use std::{
-    cell::{Cell, RefCell},
-    collections::HashMap,
-    hash::{BuildHasherDefault, DefaultHasher},
+    cell::RefCell,
     rc::{Rc, Weak},
 };
 
@@ -15,20 +13,18 @@ use super::{
     },
     sequences::DeletedTopics,
     stalled::Stalls,
+    watches::Watches,
 };
 use crate::{
     io::Env,
-    shard::{context::Context, sync::signal::Signal},
-    types::TopicPartition,
+    shard::context::Context,
+    types::{IdMap, TopicPartition},
 };
-
-/// The hash has no random key, so that a simulation is repeatable.
-type Open<E> = HashMap<TopicPartition, Rc<Partition<E>>, BuildHasherDefault<DefaultHasher>>;
 
 /// The partition table. It is also each partition's handle to its shard.
 pub(in crate::shard) struct Table<E: Env> {
     context: Rc<Context<E>>,
-    open: RefCell<Open<E>>,
+    open: RefCell<IdMap<TopicPartition, Rc<Partition<E>>>>,
     watches: Watches,
     stalls: Stalls,
     deleted_topics: DeletedTopics,
@@ -75,6 +71,11 @@ impl<E: Env> Table<E> {
         self.open.borrow().values().cloned().collect()
     }
 
+    /// Has consumers look at each partition again, because its state depends on the metadata.
+    pub(in crate::shard) fn invalidate_watchers(&self) {
+        self.open.borrow().values().for_each(|it| it.invalidate_watchers());
+    }
+
     /// Their IDs, for a task that must not keep a partition alive while it waits.
     pub(in crate::shard) fn ids(&self) -> Vec<TopicPartition> {
         self.open.borrow().keys().copied().collect()
@@ -86,7 +87,8 @@ impl<E: Env> Table<E> {
     }
 
     pub(in crate::shard) fn remove(&self, id: TopicPartition) -> Option<Rc<Partition<E>>> {
-        self.open.borrow_mut().remove(&id)
+        let removed = self.open.borrow_mut().remove(&id);
+        removed.inspect(|partition| partition.notify_watchers())
     }
 
     /// Empties the table, and returns its partitions.
@@ -98,34 +100,5 @@ impl<E: Env> Table<E> {
 impl<E: Env> Readers for Table<E> {
     fn wake(&self, id: TopicPartition) {
         self.find(id).inspect(|partition| partition.wake_readers());
-    }
-}
-
-/// The fetches of this shard's connections that wait for records, by token.
-#[derive(Default)]
-pub(in crate::shard) struct Watches {
-    signals: RefCell<HashMap<u64, Rc<Signal>>>,
-    last_token: Cell<u64>,
-}
-
-impl Watches {
-    /// Registers a fetch, and returns its token. Zero is never used: it means "no watch".
-    pub(in crate::shard) fn add(&self, signal: Rc<Signal>) -> u64 {
-        let token = self.last_token.get() + 1;
-        self.last_token.set(token);
-        let other = self.signals.borrow_mut().insert(token, signal);
-        assert!(other.is_none(), "a token is used once");
-        token
-    }
-
-    pub(in crate::shard) fn remove(&self, token: u64) {
-        self.signals.borrow_mut().remove(&token);
-    }
-
-    /// Wakes the fetch, if it still waits.
-    pub(in crate::shard) fn wake(&self, token: u64) {
-        if let Some(signal) = self.signals.borrow().get(&token) {
-            signal.fire();
-        }
     }
 }

@@ -34,11 +34,23 @@ pub struct Fetched {
 
 impl Fetched {
     pub(in crate::shard) fn empty(marks: &LogOffsets) -> Self {
+        Self::of_offsets(
+            marks.high_watermark().0,
+            marks.last_stable_offset().0,
+            marks.log_start().0,
+        )
+    }
+
+    pub(in crate::shard) fn of_offsets(
+        high_watermark: i64,
+        last_stable_offset: i64,
+        log_start: i64,
+    ) -> Self {
         Self {
             failure: None,
-            high_watermark: marks.high_watermark().0,
-            last_stable_offset: marks.last_stable_offset().0,
-            log_start: marks.log_start().0,
+            high_watermark,
+            last_stable_offset,
+            log_start,
             records: Chain::new(),
             aborted: None,
             diverging: None,
@@ -65,16 +77,6 @@ impl Fetched {
     /// A result that has only an error.
     #[must_use]
     pub fn of_failure(failure: Failure) -> Self {
-        Self {
-            failure: Some(failure),
-            high_watermark: -1,
-            last_stable_offset: -1,
-            log_start: -1,
-            records: Chain::new(),
-            aborted: None,
-            diverging: None,
-            is_redirected: false,
-            readable_bytes: 0,
-        }
+        Self { failure: Some(failure), ..Self::of_offsets(-1, -1, -1) }
     }
 }

@@ -25,7 +25,11 @@ use super::{
 use crate::{
     recorder::{Recorder, Refusal},
     security::{ListenerSecurity, Login, audit},
-    session::{Sessions, share::ShareSessions},
+    session::{
+        Sessions,
+        share::ShareSessions,
+        watch::{KeptWatches, WatchBudget},
+    },
     wire::{ApiId, Encoder, InvalidRequest},
 };
 
@@ -69,6 +73,8 @@ pub struct Broker {
     pub(crate) dead_letter_topics: RefCell<BTreeSet<String>>,
     /// Memory for records from the bucket in share responses that have not been sent.
     pub(crate) share_downloads: DownloadBudget,
+    /// Memory for the watches that connections keep between their fetches.
+    pub(crate) watch_budget: WatchBudget,
     /// What each listener asks of its clients, in the order of `listeners`.
     pub(crate) listeners: Vec<Arc<ListenerSecurity>>,
     /// Runs the steps of TLS handshakes and SASL logins.
@@ -110,6 +116,8 @@ pub struct Peer {
     pub(in crate::handler) retried_batches: Rc<RetriedBatches>,
     /// Its share sessions, which end with the last clone.
     pub(crate) share_sessions: Rc<ShareSessions>,
+    /// Its watches on partitions, which also end with the last clone.
+    pub(in crate::handler) watches: Rc<KeptWatches>,
 }
 
 impl Peer {
@@ -126,6 +134,7 @@ impl Peer {
             has_deleted_topics: Rc::default(),
             retried_batches: Rc::default(),
             share_sessions: Rc::default(),
+            watches: Rc::default(),
         }
     }
 

@@ -121,6 +121,12 @@ pub(super) fn shards(page: &mut Page, collector: &Collector) {
     page.each("millrace_shard_requests_total", "Requests on the shard's connections.", series);
     let series = by_shard(collector, |shard| shard.load.hops);
     page.each("millrace_shard_messages_total", "Messages sent to other shards.", series);
+    let series = by_shard(collector, |shard| shard.load.fetches.visits);
+    let help = "Times that a fetch has looked at a partition of the shard.";
+    page.each("millrace_shard_partition_visits_total", help, series);
+    let series = by_shard(collector, |shard| shard.load.fetches.watchers);
+    let help = "Consumer connections that watch partitions of the shard.";
+    page.each("millrace_shard_watching_consumers", help, series);
     let series = by_shard(collector, |shard| shard.feed.counters.all_connections());
     page.each("millrace_shard_connections", "Client connections of the shard.", series);
     let series = by_shard(collector, |shard| shard.logs.len());

@@ -1,7 +1,7 @@
 //! A fetch's visit of one share-partition. It reads first, and then locks without an await what
 //! is still available, so concurrent visits need no lock of their own.
 
-use std::{ops::Range, rc::Rc};
+use std::{ops::Range, rc::Rc, sync::Arc};
 
 use super::SharePartition;
 use crate::{
@@ -12,10 +12,10 @@ use crate::{
         delivery::{
             log_reads::{Found, headers, read, readable_end},
             receipt::Receipt,
-            values::{Delivered, DeliveryError},
-            waiters::Intent,
+            values::{Delivered, DeliveryError, Visited},
         },
         failure::Failure,
+        messaging::wake_up::WaitState,
     },
     share::{Acquisition, Context, Records, SessionId},
     types::Offset,
@@ -30,29 +30,30 @@ enum Stop {
 }
 
 impl<E: Env> SharePartition<E> {
-    /// Locks records. A fetch that still has none and `waits` is woken when there are some.
+    /// Locks records. Unless that fails, the session is a waiter afterwards.
     pub(in crate::shard::delivery) async fn acquire(
         self: &Rc<Self>,
         acquisition: &mut Acquisition,
         receipt: &Receipt,
-        waits: bool,
-    ) -> Result<Option<Delivered>, DeliveryError> {
+        state: &Arc<WaitState>,
+    ) -> Visited {
         let (session, mut records) = (acquisition.session(), Chain::new());
         let result = self.lock_records(acquisition, receipt, &mut records).await;
-        let acquired = acquisition.take_acquired();
+        let (acquired, is_waiter) = (acquisition.take_acquired(), result == Ok(Stop::Done));
         assert_eq!(acquired.is_empty(), records.is_empty(), "a locked record is sent");
-        if waits && acquisition.is_empty() && result == Ok(Stop::Done) {
-            let intent = if acquisition.has_min_bytes() { Intent::Measure } else { Intent::Lock };
-            self.waiters.add(session, intent);
+        if is_waiter {
+            self.waiters.add(session, state);
         } else {
             self.waiters.remove(session);
         }
         self.wake_if_available();
         if acquired.is_empty() {
-            return result.map(|_| None);
+            return Visited { outcome: result.map(|_| None), is_waiter };
         }
         // If a later read has failed, the next fetch gets its error.
-        Ok(Some(Delivered { records, acquired, leader_epoch: self.partition()?.epoch() }))
+        let epoch = self.partition().map(|partition| partition.epoch());
+        let outcome = epoch.map(|leader_epoch| Some(Delivered { records, acquired, leader_epoch }));
+        Visited { outcome, is_waiter }
     }
 
     async fn lock_records(
@@ -113,13 +114,15 @@ impl<E: Env> SharePartition<E> {
         self.serves(session).then_some(()).ok_or(DeliveryError::Fenced)
     }
 
-    /// Estimates the bytes that a fetch could get, and wakes it when that may have changed.
+    /// Estimates the bytes that a fetch could get, and makes its session a waiter.
     pub(in crate::shard::delivery) fn measure(
         &self,
         session: SessionId,
+        state: &Arc<WaitState>,
     ) -> Result<usize, DeliveryError> {
         let (partition, settings) = (self.partition()?, self.settings());
-        self.waiters.add(session, Intent::Measure);
+        self.waiters.add(session, state);
+        self.publish_availability();
         let (log, end) = (partition.log(), readable_end(&partition, &settings));
         let next = self.records.borrow().next_available(0, &settings);
         let is_remote = |next| Offset(next) < log.offsets().log_start();

@@ -21,7 +21,7 @@ use super::{
     log_reads::readable_end,
     receipt::Unsent,
     values::{CachedSettings, DeliveryError},
-    waiters::Waiters,
+    waiters::{Availability, Waiters},
 };
 use crate::{
     config::ShareSettings,
@@ -155,8 +155,11 @@ impl<E: Env> SharePartition<E> {
         self.is_open() && self.sessions.borrow().contains(&session)
     }
 
-    pub(super) fn add_session(&self, session: SessionId) {
+    /// The session becomes a waiter with its next visit.
+    pub(super) fn add_session(&self, session: SessionId) -> Availability {
         self.sessions.borrow_mut().insert(session);
+        self.waiters.remove(session);
+        self.waiters.availability()
     }
 
     /// Releases the session's locks.
@@ -216,13 +219,18 @@ impl<E: Env> SharePartition<E> {
         }
     }
 
-    fn wake_if_available(&self) {
-        if self.waiters.is_empty() || self.is_downloading.get() {
-            return;
-        }
-        let (Ok(partition), settings) = (self.partition(), self.settings()) else { return };
+    /// Tells the waiters whether records are available, and returns that.
+    fn publish_availability(&self) -> bool {
+        let (Ok(partition), settings) = (self.partition(), self.settings()) else { return false };
         let next = self.records.borrow().next_available(0, &settings);
-        if next.is_some_and(|next| next < readable_end(&partition, &settings).0) {
+        let is_available = !self.is_downloading.get()
+            && next.is_some_and(|next| next < readable_end(&partition, &settings).0);
+        self.waiters.set_available(is_available);
+        is_available
+    }
+
+    fn wake_if_available(&self) {
+        if !self.waiters.is_empty() && self.publish_availability() {
             self.waiters.wake_next(|session| self.deliveries.wake(session));
         }
     }

@@ -304,9 +304,10 @@ impl<'a, E: Env> TieredLog<'a, E> {
 
     /// Publishes the latest manifest.
     pub(in crate::shard) fn learn(&self, remote: &Remote, known: Known) {
+        let start = self.readable_start();
         let was_unknown = remote.known.replace(Some(known)).is_none();
         remote.changed.notify();
-        if was_unknown {
+        if was_unknown || self.readable_start() != start {
             self.replica.wake_readers();
         }
     }

@@ -147,13 +147,9 @@ async fn fetch(
     until: Duration,
     results: &mut Results,
 ) {
-    let mut wanted = Vec::new();
-    for id in session.partitions() {
-        match admit(call, *id) {
-            Ok(()) => wanted.push(*id),
-            Err(status) => results.entry(*id).or_default().fetch = status,
-        }
-    }
+    let wanted = session.admitted(call.broker.image().version(), |id| {
+        admit(call, id).map_err(|status| results.entry(id).or_default().fetch = status).is_ok()
+    });
     // Acknowledgements wait for a throttle too, so it must stay shorter than the locks.
     if wanted.is_empty() || call.quota.is_exceeded(call.broker) {
         return;
