@@ -36,6 +36,7 @@ mod every_version;
 mod exactly_once;
 mod executors;
 mod feature_pairs;
+mod fetch_watches;
 mod first_use;
 mod full_disk;
 mod full_disk_errors;

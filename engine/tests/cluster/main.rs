@@ -24,6 +24,7 @@ mod store;
 mod tiers;
 mod transactions;
 mod volume;
+mod watchers;
 mod world;
 
 use std::{sync::Mutex, thread};
@@ -345,6 +346,31 @@ fn a_bug_against_each_mirror_rule_is_caught() {
     ];
     for (bug, violation) in bugs {
         assert_found(bug, |seed| run_mirrors(seed, &[Fault::Heal]), |it| it.contains(violation));
+    }
+}
+
+/// Disks stay healthy, so that a fetch that does not return is asleep and not reading.
+fn run_watchers(seed: u64) -> Result<u64, String> {
+    let others = [Fault::Crash, Fault::Isolation, Fault::AdminRequest, Fault::ControlledShutdown];
+    let faults = [&AIMED_AT_REPLICATION[..], &others, &[Fault::OneWayCut, Fault::Heal]].concat();
+    let watchers = watchers::Watchers::default();
+    let digest = run_world(World::new(seed).with_watchers(watchers.clone()), &faults)?;
+    watchers.have_worked().then_some(digest).ok_or_else(|| "no watch was checked".to_owned())
+}
+
+#[test]
+fn watched_fetches_match_plain_ones_and_lose_no_wake_up() {
+    run_seeds("watched_fetches", 6, run_watchers);
+}
+
+#[test]
+fn a_watch_that_misses_a_change_is_caught() {
+    let bugs = [
+        (AnyBug::MarkWithoutWaking, watchers::NOT_WOKEN),
+        (AnyBug::KeepWatchesOfDisconnectedFollower, watchers::OUTDATED),
+    ];
+    for (bug, violation) in bugs {
+        assert_found(bug, run_watchers, |it| it.starts_with(violation));
     }
 }
 

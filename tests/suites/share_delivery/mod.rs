@@ -2,6 +2,7 @@
 
 mod changes;
 mod consumer;
+mod costs;
 mod dead_letters;
 mod faults;
 mod logs;

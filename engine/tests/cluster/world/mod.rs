@@ -30,6 +30,7 @@ use crate::{
     queue::Queue,
     tiers::Tiers,
     transactions,
+    watchers::Watchers,
 };
 
 /// Begins the text of a violation that loses nothing.
@@ -61,6 +62,7 @@ pub struct World {
     operator: Option<operator::Operator>,
     wants_queue: bool,
     queue: Option<Queue>,
+    watchers: Option<Watchers>,
     tiers: Option<Tiers>,
     wants_restore: bool,
     /// Whether this cluster was started from the bucket of the first one.
@@ -115,6 +117,7 @@ impl World {
             operator: None,
             wants_queue: false,
             queue: None,
+            watchers: None,
             tiers: None,
             wants_restore: false,
             is_restored: false,
@@ -125,6 +128,11 @@ impl World {
     pub fn with_transactions(mut self) -> Self {
         self.tiers.iter_mut().for_each(Tiers::add_transactional_topic);
         Self { transactions: Some(transactions::Clients::new()), ..self }
+    }
+
+    /// The same world with consumers that keep their watches.
+    pub fn with_watchers(self, watchers: Watchers) -> Self {
+        Self { watchers: Some(watchers), ..self }
     }
 
     /// Only forms the cluster, from nodes that know its ID before they meet.
@@ -331,6 +339,11 @@ impl World {
         }
         if let Some(queue) = &self.queue {
             let verdict = queue.step(&self.machines, &mut self.random);
+            verdict.map_err(|text| format!("{text}, at {} ms", self.now_ms))?;
+        }
+        if let Some(watchers) = self.watchers.as_ref().filter(|_| self.is_loaded) {
+            let partitions = (0..GROUP).filter_map(|at| Some(self.state(at)?.0)).collect();
+            let verdict = watchers.step(partitions, &self.machines, &mut self.random);
             verdict.map_err(|text| format!("{text}, at {} ms", self.now_ms))?;
         }
         for at in 0..self.machines.len() {

@@ -1,0 +1,58 @@
+//! A fetch costs what has changed, and misses no change.
+
+mod consumer;
+pub(crate) mod counters;
+mod model;
+
+use millrace_tests::{
+    broker::{Broker, Options},
+    cluster::eventually,
+    wire::Connection,
+};
+
+use self::{
+    consumer::{Consumer, FOR_EVER_MS},
+    counters::{Counters, MESSAGES, VISITS, WATCHERS},
+};
+
+const PARTITIONS: i32 = 1_000;
+const RECORDS: u64 = 64;
+
+/// They lie on all shards.
+fn written_partitions() -> impl Iterator<Item = i32> {
+    (0..).step_by(7).take(usize::try_from(RECORDS).expect("few"))
+}
+
+#[test]
+fn one_record_among_a_thousand_partitions_on_sixteen_shards_costs_a_few_messages() {
+    let (options, counters) = Counters::enable(Options::default().with_shards(16));
+    let broker = Broker::start(options);
+    let mut producer = Connection::open(broker.address()).expect("it accepts");
+    producer.create_topic("wide", PARTITIONS).expect("created");
+    let [before] = counters.now([MESSAGES]);
+    written_partitions().for_each(|it| drop(producer.produce("wide", it, b"v").expect("stored")));
+    let producing = counters.now([MESSAGES])[0] - before;
+
+    for (end, has_session) in [(1, true), (2, false)] {
+        let mut consumer = Consumer::new(broker.address(), has_session);
+        (0..PARTITIONS).for_each(|index| consumer.seek(("wide", index), 0));
+        written_partitions().for_each(|index| consumer.seek(("wide", index), end));
+        consumer.fetch(0, 1);
+        let before = counters.now([MESSAGES, VISITS]);
+        for index in written_partitions() {
+            consumer.begin_fetch(FOR_EVER_MS, 1);
+            producer.produce("wide", index, b"v").expect("stored");
+            assert_eq!(consumer.fetched()[&("wide", index)].offsets, [end]);
+            consumer.seek(("wide", index), end + 1);
+            assert!(consumer.fetch(0, 1).values().all(|it| it.offsets.is_empty()));
+        }
+        let [messages, visits, watchers] = counters.now([MESSAGES, VISITS, WATCHERS]);
+        let messages = messages - before[0] - producing;
+        assert!(messages <= 4 * RECORDS, "{messages} messages for {RECORDS} records");
+        assert_eq!((visits - before[1], watchers), (RECORDS, 16));
+        drop(consumer);
+        eventually("the watches end with their connection", || {
+            (counters.now([WATCHERS]) == [0]).then_some(())
+        });
+    }
+}
