@@ -163,7 +163,7 @@ const _: () = assert!(
 
 /// What a Fetch takes while it waits, in units of its own length: for each of its partitions, which
 /// are 16 bytes or more, what to read and who waits for it.
-pub const FETCH_MEMORY_FACTOR: usize = 8;
+pub const FETCH_MEMORY_FACTOR: usize = 10;
 
 /// The share sessions of one connection. A consumer needs one.
 pub(crate) const SHARE_SESSIONS_PER_CONNECTION: usize = 16;

@@ -76,8 +76,11 @@ pub const COMMIT_DELAY_MAX_NS: u64 = 800_000;
 /// Partitions of a fetch that are read in one round, and whose owners are asked at a time.
 pub const PARTITIONS_READ_AT_ONCE: usize = 1024;
 
-/// A consumer has watches on at most twice the partitions that it last asked for, and so many more.
+/// A consumer gets slots for watches on twice the partitions that it wants, and so many more.
 pub(crate) const SPARE_WATCH_SLOTS: usize = 64;
+
+/// It may use more slots than that for so many fetches, because it may soon want more again.
+pub(crate) const SPARSE_FETCHES_MAX: usize = 100;
 
 /// The memory that the owner of a partition needs for a watch on it, in bytes.
 pub(crate) const OWNER_BYTES_PER_WATCH: usize = 48;

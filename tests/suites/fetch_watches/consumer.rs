@@ -39,15 +39,20 @@ pub(super) struct Consumer {
     /// What the session has last told of each partition, without records.
     known: BTreeMap<Key, Told>,
     fetches: usize,
+    rack: &'static str,
 }
 
 impl Consumer {
     pub(super) fn new(broker: SocketAddr, has_session: bool) -> Self {
         let session =
             if has_session { FetchSession { id: 0, epoch: 0 } } else { FetchSession::NONE };
-        let (positions, sent, known, fetches) = Default::default();
+        let (positions, sent, known, fetches, rack) = Default::default();
         let connection = Connection::open(broker).expect("it accepts");
-        Self { connection, session, positions, sent, known, fetches }
+        Self { connection, session, positions, sent, known, fetches, rack }
+    }
+
+    pub(super) fn in_rack(self, rack: &'static str) -> Self {
+        Self { rack, ..self }
     }
 
     pub(super) fn positions(&self) -> &BTreeMap<Key, i64> {
@@ -80,6 +85,7 @@ impl Consumer {
             max_wait_ms,
             min_bytes,
             session: self.session,
+            rack_id: self.rack.into(),
             topics: Grouped::Values { topics: &topics, partitions: &partitions },
             forgotten: Grouped::Values { topics: &dropped, partitions: &indexes },
             ..FetchRequest::default()

@@ -14,10 +14,17 @@ pub(crate) struct Counters {
 
 impl Counters {
     /// Consumer lag is not measured, because that would send messages between shards.
+    pub(crate) fn settings(&self) -> [(&str, &str); 2] {
+        [("millrace.metrics.listener", &self.listener), ("millrace.metrics.lag.interval.ms", "0")]
+    }
+
+    pub(crate) fn on_free_port() -> Self {
+        Self { listener: format!("127.0.0.1:{}", free_port()) }
+    }
+
     pub(crate) fn enable(options: Options) -> (Options, Self) {
-        let listener = format!("127.0.0.1:{}", free_port());
-        let options = options.with("millrace.metrics.listener", &listener);
-        (options.with("millrace.metrics.lag.interval.ms", "0"), Self { listener })
+        let counters = Self::on_free_port();
+        (counters.settings().iter().fold(options, |all, it| all.with(it.0, it.1)), counters)
     }
 
     /// The sums over all shards. A report has its time from just after its counts, so this waits

@@ -6,7 +6,8 @@ mod model;
 
 use millrace_tests::{
     broker::{Broker, Options},
-    cluster::eventually,
+    cluster::{Cluster, eventually},
+    cluster_admin::STEADY,
     wire::Connection,
 };
 
@@ -30,7 +31,9 @@ fn one_record_among_a_thousand_partitions_on_sixteen_shards_costs_a_few_messages
     let mut producer = Connection::open(broker.address()).expect("it accepts");
     producer.create_topic("wide", PARTITIONS).expect("created");
     let [before] = counters.now([MESSAGES]);
-    written_partitions().for_each(|it| drop(producer.produce("wide", it, b"v").expect("stored")));
+    for index in written_partitions() {
+        producer.produce("wide", index, b"v").expect("stored");
+    }
     let producing = counters.now([MESSAGES])[0] - before;
 
     for (end, has_session) in [(1, true), (2, false)] {
@@ -55,4 +58,28 @@ fn one_record_among_a_thousand_partitions_on_sixteen_shards_costs_a_few_messages
             (counters.now([WATCHERS]) == [0]).then_some(())
         });
     }
+}
+
+#[test]
+fn a_consumer_of_a_follower_keeps_its_watch_too() {
+    let selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
+    let settings = [&STEADY[..], &[("replica.selector.class", selector)]].concat();
+    let (mut cluster, counters) =
+        (Cluster::configure(&["127.0.0.1"; 2], 1, &settings), Counters::on_free_port());
+    for (name, value) in counters.settings().into_iter().chain([("broker.rack", "west")]) {
+        cluster.node(2).set(name, value);
+    }
+    cluster.node(1).set("broker.rack", "east");
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    cluster.create_topic("near", &[&[1, 2]], &[]);
+    let mut consumer = Consumer::new(cluster.node(2).address(), true).in_rack("west");
+    consumer.seek(("near", 0), 0);
+    let mut is_served = || consumer.fetch(0, 1)[&("near", 0)].error.is_none();
+    eventually("the follower serves", || is_served().then_some(()));
+    let [before] = counters.now([VISITS]);
+    assert!((0..100).all(|_| is_served()));
+    // Each change of the metadata costs one.
+    let visits = counters.now([VISITS])[0] - before;
+    assert!(visits < 20, "{visits} visits for 100 fetches");
 }

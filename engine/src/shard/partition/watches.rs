@@ -94,6 +94,13 @@ impl Watches {
     }
 }
 
+/// Frees a set that has once been much larger, because no budget counts what no watch uses.
+fn shrink(watchers: &mut Watchers) {
+    if watchers.capacity() > 8 * (watchers.len() + 2) {
+        watchers.shrink_to(2 * watchers.len());
+    }
+}
+
 impl<E: Env> Partition<E> {
     /// Counts a fetch's visit, and sets its `watch` unless that is zero. This comes before the
     /// read, so that no change between the two is missed.
@@ -105,7 +112,9 @@ impl<E: Env> Partition<E> {
     }
 
     pub(in crate::shard) fn unwatch(&self, shard: ShardId, watch: u64) {
-        self.watchers.borrow_mut().remove(&(shard, watch));
+        let mut watchers = self.watchers.borrow_mut();
+        watchers.remove(&(shard, watch));
+        shrink(&mut watchers);
     }
 
     /// Fires all watches.
@@ -114,6 +123,7 @@ impl<E: Env> Partition<E> {
         if watchers.is_empty() {
             return;
         }
+        shrink(&mut watchers);
         // Waking only schedules a task, so nothing else borrows the set meanwhile.
         for (shard, watch) in watchers.drain() {
             let Some(token) = self.table.watches().mark(shard, watch, true) else { continue };

@@ -19,7 +19,7 @@ use self::{
 use super::reads::{FetchPartition, FetchRules, Fetched, FetchedAll, Visit};
 use crate::{
     io::{Env, race},
-    limits::{OWNER_BYTES_PER_WATCH, SPARE_WATCH_SLOTS},
+    limits::{OWNER_BYTES_PER_WATCH, SPARE_WATCH_SLOTS, SPARSE_FETCHES_MAX},
     shard::{Shard, messaging::wake_up::Intent},
     types::TopicId,
 };
@@ -31,6 +31,8 @@ pub struct FetchWatch<E: Env> {
     shard: Shard<E>,
     positions: Positions,
     registration: Registration,
+    /// The fetches in a row that have wanted less than half of the slots.
+    sparse_fetches: usize,
 }
 
 /// A partition of which the consumer may have to be told.
@@ -62,7 +64,12 @@ impl<E: Env> Shard<E> {
     #[must_use]
     pub fn fetch_watch(&self) -> FetchWatch<E> {
         let registration = Registration::new(self, 0);
-        FetchWatch { shard: self.clone(), positions: Positions::default(), registration }
+        FetchWatch {
+            shard: self.clone(),
+            positions: Positions::default(),
+            registration,
+            sparse_fetches: 0,
+        }
     }
 
     /// What fetches have cost this shard.
@@ -165,15 +172,18 @@ impl<E: Env> FetchWatch<E> {
         }
     }
 
-    /// Slots are never reused. If they have run out, the wanted partitions get new watches.
+    /// Slots are never reused. If they have run out, or most have long been unwanted, the wanted
+    /// partitions get new watches.
     fn make_room(&mut self) {
-        if self.positions.slots() <= self.registration.changes().slots() {
+        let (used, ample) =
+            (self.positions.slots(), 2 * self.positions.wanted() + SPARE_WATCH_SLOTS);
+        self.sparse_fetches = if used > ample { self.sparse_fetches + 1 } else { 0 };
+        if used <= self.registration.changes().slots() && self.sparse_fetches < SPARSE_FETCHES_MAX {
             return;
         }
         self.registration.end(&self.shard, self.positions.all());
         self.positions = self.positions.compacted();
-        let slots = 2 * self.positions.slots() + SPARE_WATCH_SLOTS;
-        self.registration = Registration::new(&self.shard, slots);
+        (self.registration, self.sparse_fetches) = (Registration::new(&self.shard, ample), 0);
     }
 
     fn begin_round(&mut self) {

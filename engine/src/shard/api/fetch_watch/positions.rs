@@ -75,11 +75,17 @@ pub(super) struct Positions {
     pending: Vec<u32>,
     /// The number of wanted partitions in each topic.
     topics: IdMap<TopicId, usize>,
+    /// Their sum.
+    wanted: usize,
 }
 
 impl Positions {
     pub(super) fn slots(&self) -> usize {
         self.all.len()
+    }
+
+    pub(super) fn wanted(&self) -> usize {
+        self.wanted
     }
 
     pub(super) fn all(&self) -> &[Position] {
@@ -100,6 +106,7 @@ impl Positions {
         self.by_tag.clear();
         self.pending.clear();
         self.topics.clear();
+        self.wanted = 0;
     }
 
     pub(super) fn want(
@@ -128,6 +135,7 @@ impl Positions {
         }
         self.by_tag[tag as usize] = Some(number(slot));
         *self.topics.entry(wanted.partition.topic).or_default() += 1;
+        self.wanted += 1;
         self.make_pending(slot);
     }
 
@@ -138,6 +146,7 @@ impl Positions {
         let topic = position.wanted.partition.topic;
         let count = self.topics.get_mut(&topic).expect("a wanted partition is counted");
         *count -= 1;
+        self.wanted -= 1;
         if *count == 0 {
             self.topics.remove(&topic);
         }

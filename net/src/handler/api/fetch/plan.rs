@@ -223,6 +223,7 @@ impl<'a> Checks<'a> {
 }
 
 /// An in-sync follower with the consumer's rack and listener, unless the leader is in that rack.
+/// Only the leader redirects.
 fn follower_in_rack(
     call: &Call<'_>,
     image: &Image,
@@ -230,6 +231,9 @@ fn follower_in_rack(
     rack: &str,
 ) -> Option<NodeId> {
     let state = image.topic_by_id(id.topic)?.partition(id.partition)?;
+    if state.leader != image.node_id() {
+        return None;
+    }
     let is_near = |node: &NodeId| {
         image.broker(*node).is_some_and(|it| it.rack.as_deref() == Some(rack))
             && !call.broker.lacks_listener(image, call.peer, *node)
