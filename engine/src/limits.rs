@@ -85,6 +85,12 @@ pub const MEMORY_PER_SHARD_MIN_BYTES: u64 = 96 << 20;
 /// The number of CPUs that an affinity mask holds (`CPU_SETSIZE`).
 pub const CPUS_MAX: usize = 1024;
 
+/// The most CPUs that Linux can be built for, which bounds a list of CPUs.
+pub(crate) const KERNEL_CPUS_MAX: usize = 8_192;
+
+/// With pages above 4 KiB, the allocator is trimmed after the record caches shrink by this much.
+pub(crate) const CACHE_TRIM_FROM_BYTES: usize = 32 << 20;
+
 /// Largest request frame, in bytes: Kafka's default of `socket.request.max.bytes`.
 pub const FRAME_CAP_BYTES: usize = 100 << 20;
 

@@ -132,6 +132,15 @@ pub fn end_with_parent(command: &mut Command) {
     unsafe { command.pre_exec(enter) };
 }
 
+/// Gives the calling thread and its children the NUMA policy of `numactl --interleave=0`.
+pub fn interleave_memory() -> io::Result<()> {
+    let (mode, nodes, bits): (libc::c_long, libc::c_ulong, libc::c_ulong) =
+        (libc::MPOL_INTERLEAVE.into(), 1, 2);
+    // SAFETY: the mask is live, and has more than `bits` bits.
+    let result = unsafe { libc::syscall(libc::SYS_set_mempolicy, mode, &raw const nodes, bits) };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
 /// What a child process is not given.
 #[derive(Clone, Debug, Default)]
 pub struct Confinement {

@@ -47,6 +47,21 @@ fn a_cpu_quota_sets_the_shard_count_and_prevents_pinning() {
     assert!(broker.log().contains("CPU quota of 0.9"), "{}", broker.log());
 }
 
+/// Kubernetes can give a container exclusive CPUs and a quota of the same size.
+#[test]
+fn a_cpu_quota_that_covers_all_cpus_keeps_the_shards_pinned() {
+    let cpus = allowed_cpus().expect("known");
+    let Some(two) = cpus.get(..2).filter(|_| broker::cores() >= 2) else { return };
+    let Some(cgroup) = Cgroup::with_cpu_quota(200) else { return };
+    let list = format!("{},{}", two[0], two[1]);
+    let mut broker = Broker::start(options_in(&cgroup).with("millrace.cpu.list", &list));
+    let mut shards = cpus_of_threads(&broker, "shard-");
+    shards.sort_by_key(|list| list.parse::<usize>().ok());
+    assert_eq!(shards.join(","), list);
+    broker.stop(Signal::Terminate);
+    assert!(!broker.log().contains("not pinned"), "{}", broker.log());
+}
+
 #[test]
 fn a_cpu_quota_keeps_every_per_core_listener() {
     let Some(cgroup) = Cgroup::with_cpu_quota(90) else { return };

@@ -29,6 +29,7 @@ mod cluster_start;
 mod cluster_upgrade;
 mod compaction;
 mod controller_listener;
+mod cpu_placement;
 mod daemon;
 mod delete_and_create;
 mod documented_commands;

@@ -84,7 +84,6 @@ impl DevCluster {
         let voter = |id| format!("{id}@{}", self.address(id, CONTROLLER_PORT_OFFSET));
         let voters: Vec<_> = (1..=self.nodes).map(voter).collect();
         let (clients, peers) = (self.address(id, 0), self.address(id, CONTROLLER_PORT_OFFSET));
-        let cpus = millrace_engine::io::allowed_cpus().unwrap_or_else(|_| vec![0]);
         let replicas = self.nodes.min(3);
         let mut lines = vec![
             "process.roles=broker,controller".to_owned(),
@@ -98,9 +97,8 @@ impl DevCluster {
             format!("default.replication.factor={replicas}"),
             format!("min.insync.replicas={}", replicas - 1),
             "leader.imbalance.check.interval.seconds=10".to_owned(),
-            // Each node would otherwise pin its shards to the same CPUs.
+            // Each node would otherwise start a shard on every CPU.
             "millrace.shards=1".to_owned(),
-            format!("millrace.cpu.list={}", cpus[usize::from(id - 1) % cpus.len()]),
             "millrace.spin.us=0".to_owned(),
         ];
         let name = |line: &str| line.split('=').next().unwrap_or_default().trim().to_owned();
@@ -108,9 +106,6 @@ impl DevCluster {
         // A console that has been moved may be open to other hosts.
         if self.set.iter().any(|given| name(given) == "millrace.metrics.listener") {
             lines.retain(|line| name(line) != "millrace.console.records.enable");
-        }
-        if self.set.iter().any(|given| name(given) == "millrace.shards") {
-            lines.retain(|line| name(line) != "millrace.cpu.list");
         }
         lines.iter().chain(&self.set).map(|line| line.replace('\\', "\\\\") + "\n").collect()
     }

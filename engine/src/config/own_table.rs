@@ -60,8 +60,9 @@ pub(super) const OWN: &[Definition] = &[
          Read on the topic. If no listener authenticates its clients, anyone who can open the \
          console can read every topic. `millrace dev-cluster` turns it on."),
     row("millrace.cpu.list", Rule::Text, None,
-        "The CPUs that the broker runs on, such as `2-5,8`. Give each broker on a host its own. \
-         By default the broker uses every CPU that the process may use."),
+        "The CPUs that the shards divide, such as `2-5,8`. It may name any CPU of the cpuset, \
+         also an isolated one. The other threads run on these CPUs too, except on isolated ones. \
+         By default the broker uses the CPUs that the process inherits."),
     row("millrace.decommissioned.brokers", Rule::NodeIds, Some(""),
         "The brokers that get no new partitions, and are unregistered once they are empty and \
          have stopped. `millrace cluster decommission` sets it. It cannot be set in a file."),
@@ -155,11 +156,12 @@ pub(super) const OWN: &[Definition] = &[
          system. Above it nothing is deleted: `millrace cluster health` fails, and followers wait \
          instead of setting more aside."),
     row("millrace.shards", Rule::Integer(Int, 0, SHARDS_MAX), Some("0"),
-        "The number of shards. Each is a thread, pinned to its own CPU unless a cgroup CPU quota \
-         applies. 0 means one per CPU, or the quota rounded up if that is less. With per-core \
-         listeners, a quota does not lower the number of listeners."),
+        "The number of shards. Each is a thread, pinned to its own share of the CPUs unless a \
+         cgroup CPU quota is below their number. 0 means one per CPU, or the quota rounded up if \
+         that is less. With per-core listeners, a quota does not lower the number of listeners."),
     row("millrace.shards.share.cpus", Rule::Boolean, Some("false"),
-        "Allows more shards than CPUs, in which case none is pinned. This is meant for tests."),
+        "Allows more shards than CPUs, in which case they are pinned only if a CPU is isolated. \
+         This is meant for tests."),
     row("millrace.spin.us", Rule::Integer(Int, 0, 1_000_000), Some("20"),
         "The longest time that an idle pinned shard busy-polls before it sleeps, in microseconds. \
          It polls only while that tends to find work. 0 disables polling. The epoll backend \

@@ -16,8 +16,11 @@ use std::{
     },
 };
 
-use super::free_memory::FreeMemory;
-use crate::limits::{CACHE_BYTES_PER_MAPPING, CACHE_CHECK_INTERVAL_MS, CACHE_READ_SHARE};
+use super::{free_memory::FreeMemory, sys};
+use crate::limits::{
+    CACHE_BYTES_PER_MAPPING, CACHE_CHECK_INTERVAL_MS, CACHE_READ_SHARE, CACHE_TRIM_FROM_BYTES,
+    DIRECT_ALIGNMENT_BYTES,
+};
 
 /// The limit of all record caches of a broker.
 #[derive(Debug)]
@@ -31,6 +34,8 @@ pub struct CacheBudget {
     written_bytes: AtomicUsize,
     accounts: AtomicUsize,
     measured_ns: AtomicU64,
+    /// The highest use that was measured since the allocator was last trimmed.
+    peak_bytes: AtomicUsize,
 }
 
 impl CacheBudget {
@@ -63,6 +68,7 @@ impl CacheBudget {
             written_bytes: AtomicUsize::new(0),
             accounts: AtomicUsize::new(0),
             measured_ns: AtomicU64::new(0),
+            peak_bytes: AtomicUsize::new(0),
         }
     }
 
@@ -76,9 +82,24 @@ impl CacheBudget {
     /// Sets the limit by the memory that is free now. This call blocks.
     pub(crate) fn measure(&self) {
         let Some(free_memory) = &self.free_memory else { return };
+        // Small buffers share such pages, so only the allocator knows which of them are free.
+        if sys::page_bytes() > DIRECT_ALIGNMENT_BYTES && self.has_shrunk() {
+            sys::trim_allocator();
+        }
         let without_caches = free_memory.bytes().saturating_add(self.used_bytes() as u64);
         let bytes = (without_caches.saturating_sub(self.reserved_bytes) / 2).min(self.max_bytes);
         self.set_limit(usize::try_from(bytes).unwrap_or(usize::MAX));
+    }
+
+    /// Whether the caches have shrunk by `CACHE_TRIM_FROM_BYTES` since this last returned true.
+    fn has_shrunk(&self) -> bool {
+        let used_bytes = self.used_bytes();
+        let peak_bytes = self.peak_bytes.fetch_max(used_bytes, Relaxed);
+        let has_shrunk = peak_bytes >= used_bytes + CACHE_TRIM_FROM_BYTES;
+        if has_shrunk {
+            self.peak_bytes.store(used_bytes, Relaxed);
+        }
+        has_shrunk
     }
 
     pub(crate) fn set_limit(&self, bytes: usize) {
@@ -184,6 +205,17 @@ mod tests {
             account.budget().measure();
             assert_eq!(account.share_bytes(), limit_kib << 10, "{free_kib}");
         }
+    }
+
+    #[test]
+    fn the_allocator_is_trimmed_once_for_each_large_decrease() {
+        let account = CacheAccount::open(Arc::new(CacheBudget::fixed(0)));
+        account.charge(4 * CACHE_TRIM_FROM_BYTES);
+        let steps = [0, 1, 1, 0, 1, 4].map(|halves| {
+            account.refund(halves * CACHE_TRIM_FROM_BYTES / 2);
+            account.budget().has_shrunk()
+        });
+        assert_eq!(steps, [false, false, true, false, false, true]);
     }
 
     #[test]

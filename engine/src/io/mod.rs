@@ -8,6 +8,7 @@
 //! which are a `FlushFailed` of `error` wherever one happens; nothing is retried here but
 //! interrupted and short transfers.
 
+pub mod affinity;
 pub mod bucket;
 pub mod buf;
 pub mod cache_budget;
@@ -30,6 +31,7 @@ mod ring;
 pub mod runtime;
 pub mod sticky;
 mod sys;
+pub mod topology;
 
 use std::{
     future::Future,

@@ -94,12 +94,8 @@ pub fn allowed_cpus() -> io::Result<Vec<usize>> {
     Ok((0..capacity).filter(|&cpu| unsafe { libc::CPU_ISSET(cpu, &set) }).collect())
 }
 
-/// The set of one CPU.
-pub(super) fn only(cpu: usize) -> libc::cpu_set_t {
-    set_of(&[cpu])
-}
-
-fn set_of(cpus: &[usize]) -> libc::cpu_set_t {
+/// The kernel's form of a list of CPUs.
+pub(super) fn set_of(cpus: &[usize]) -> libc::cpu_set_t {
     let known = cpus.iter().all(|&cpu| cpu < size_of::<libc::cpu_set_t>() * 8);
     assert!(known, "the kernel named these CPUs in such a set");
     let mut set = MaybeUninit::<libc::cpu_set_t>::zeroed();
@@ -110,9 +106,36 @@ fn set_of(cpus: &[usize]) -> libc::cpu_set_t {
     }
 }
 
-/// Keeps the calling thread on one CPU.
-pub(super) fn pin_to(cpu: usize) -> io::Result<()> {
-    keep_on(&[cpu])
+/// The CPU that the calling thread runs on now, or 0 if that is unknown.
+pub(super) fn current_cpu() -> usize {
+    // SAFETY: takes no arguments and touches no memory.
+    usize::try_from(unsafe { libc::sched_getcpu() }).unwrap_or(0)
+}
+
+/// Whether the calling thread is known to have no NUMA memory policy, such as `numactl` sets.
+pub(super) fn has_default_memory_policy() -> bool {
+    let (mut mode, none): (libc::c_int, libc::c_ulong) = (-1, 0);
+    // SAFETY: `mode` is a valid place for the result, and there is no node mask or address.
+    unsafe { libc::syscall(libc::SYS_get_mempolicy, &raw mut mode, none, none, none, none) };
+    mode == libc::MPOL_DEFAULT
+}
+
+/// Takes the calling thread's new pages from the NUMA node that it runs on, while that has any.
+/// The default policy does the same, but also lets automatic NUMA balancing move the pages.
+pub(super) fn set_local_memory_policy() -> io::Result<()> {
+    let (mode, none): (libc::c_long, libc::c_ulong) = (libc::MPOL_LOCAL.into(), 0);
+    // SAFETY: plain numbers, and no node mask.
+    let result = unsafe { libc::syscall(libc::SYS_set_mempolicy, mode, none, none) };
+    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
+
+/// Makes glibc's allocator return the whole pages of its free memory. It locks each arena in turn.
+pub(super) fn trim_allocator() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: takes a plain number, and releases only memory that is free.
+    unsafe {
+        libc::malloc_trim(0);
+    }
 }
 
 /// Keeps the calling thread on these CPUs; it may run on any of them.

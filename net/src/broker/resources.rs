@@ -8,10 +8,9 @@ use millrace_engine::{
     config::{BrokerConfig, CpuList},
     error::{Error, Kind, Result},
     io::{
-        allowed_cpus,
+        affinity::{CpuClaim, grantable_cpus},
         cache_budget::CacheBudget,
         cgroup::CgroupLimits,
-        keep_on,
         runtime::{Executor, IoBackend, MemoryScale, RuntimeOptions},
     },
     limits::{MEMORY_PER_SHARD_MIN_BYTES, SHARDS_MAX},
@@ -24,23 +23,43 @@ use crate::handler::Nodes;
 pub struct Resources {
     options: RuntimeOptions,
     limits: CgroupLimits,
+    /// Set if shards may run on isolated CPUs.
+    isolation: Option<CpuClaim>,
 }
 
 impl Resources {
-    /// Moves the calling thread to the CPUs of `millrace.cpu.list` and reads the cgroup limits.
-    /// Call it before starting other threads, because they inherit these CPUs.
+    /// Claims the CPUs of `millrace.cpu.list` and reads the cgroup limits. The calling thread moves
+    /// to those CPUs, except for isolated ones, and may get a NUMA memory policy. Call it before
+    /// starting other threads, because they inherit both.
     ///
     /// # Errors
-    /// `millrace.cpu.list` names a CPU that this process may not use.
+    /// `millrace.cpu.list` names a CPU that is offline or outside the cpuset of this process.
     pub fn claim(config: &BrokerConfig) -> Result<Self> {
-        let mut cpus = allowed_cpus()
-            .map_err(|error| Error::from_io("reading the CPU affinity of the process", &error))?;
+        let failed = |error| Error::from_io("setting the CPU affinity of the process", &error);
+        let mut claim = CpuClaim::current().map_err(failed)?;
         if let Some(chosen) = &config.cpu_list {
-            check_allowed(chosen, &cpus)?;
-            cpus = chosen.as_slice().to_vec();
-            keep_on(&cpus).map_err(|error| Error::from_io("applying millrace.cpu.list", &error))?;
+            check_allowed(chosen, &grantable_cpus().map_err(failed)?)?;
+            claim.choose(chosen.as_slice());
+        } else {
+            let listeners = Nodes::count_for(claim.shard_cpus().len(), config.listeners_per_core);
+            claim.leave_unchosen_isolated(config.shards.unwrap_or(listeners.into()));
         }
-        Ok(Self::new(config, cpus.len(), CgroupLimits::of_this_process()))
+        claim.apply().map_err(failed)?;
+        let cpus = claim.shard_cpus();
+        let mut resources = Self::new(config, cpus.len(), CgroupLimits::of_this_process());
+        let options = &mut resources.options;
+        if !claim.isolated(cpus).is_empty() {
+            // Only pinning brings a thread to an isolated CPU, so it happens under any quota.
+            if !options.pin || options.shards > cpus.len() {
+                options.spin_us = 0;
+            }
+            options.pin = true;
+            resources.isolation = Some(claim.clone());
+        }
+        if options.pin && options.shards <= cpus.len() {
+            claim.keep_memory_local();
+        }
+        Ok(resources)
     }
 
     fn new(config: &BrokerConfig, cpus: usize, limits: CgroupLimits) -> Self {
@@ -50,8 +69,8 @@ impl Resources {
         let is_buffer_default = !config.is_set("millrace.buffer.bytes");
         let options = RuntimeOptions {
             shards,
-            // Processes under a quota share their CPUs, and all would pin to the first few.
-            pin: limits.cpu_millis.is_none(),
+            // A smaller quota means that the CPUs are shared, and busy-polling would use it up.
+            pin: limits.cpu_millis.is_none_or(|millis| millis >= cpus as u64 * 1_000),
             allow_shared_cpus: config.shards_share_cpus,
             spin_us: u32::try_from(config.spin_us).unwrap_or(u32::MAX),
             buffer_budget_bytes: config.buffer_bytes,
@@ -65,7 +84,7 @@ impl Resources {
                 _ => IoBackend::Auto,
             },
         };
-        Self { options, limits }
+        Self { options, limits, isolation: None }
     }
 
     /// The options to pass to [`start`](super::start).
@@ -74,11 +93,11 @@ impl Resources {
         self.options.clone()
     }
 
-    /// One log line for each cgroup limit that changed the options.
+    /// One log line for each cgroup limit that changed the options, and one for isolated CPUs.
     #[must_use]
     pub fn adjustments(&self) -> Vec<String> {
         let options = &self.options;
-        let cpu = self.limits.cpu_millis.map(|millis| {
+        let cpu = self.limits.cpu_millis.filter(|_| !options.pin).map(|millis| {
             let cpus = millis as f64 / 1_000.0;
             format!("the cgroup has a CPU quota of {cpus}, so shards are not pinned to CPUs")
         });
@@ -92,12 +111,29 @@ impl Resources {
                 buffer_bytes >> 20
             )
         });
-        cpu.into_iter().chain(memory).collect()
+        let isolation = self.isolation.as_ref().map(|claim| {
+            format!(
+                "the shards use the isolated CPUs {}, and the other threads run on CPUs {}",
+                CpuList::from_iter(claim.isolated(claim.shard_cpus())),
+                CpuList::from_iter(claim.helper_cpus().iter().copied())
+            )
+        });
+        cpu.into_iter().chain(memory).chain(isolation).collect()
     }
 
-    /// A warning if the budgets do not fit the memory limit.
+    /// A warning if the budgets do not fit the memory limit, or if every CPU is isolated.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
+        let is_crowded = |claim: &&CpuClaim| !claim.isolated(claim.helper_cpus()).is_empty();
+        let isolation = self.isolation.as_ref().filter(is_crowded).map(|_| {
+            "the cpuset has only isolated CPUs, so the other threads may all run on the CPU of one \
+             shard and delay it; add a CPU that is not isolated to the cpuset"
+                .to_owned()
+        });
+        self.memory_warning().into_iter().chain(isolation).reduce(|one, next| one + "; " + &next)
+    }
+
+    fn memory_warning(&self) -> Option<String> {
         let (limit_bytes, options) = (self.limits.memory_bytes?, &self.options);
         let buffer_bytes = options.reduced_buffer_bytes.unwrap_or(options.buffer_budget_bytes);
         let shard_bytes = MEMORY_PER_SHARD_MIN_BYTES.max(2 * buffer_bytes as u64);
@@ -132,7 +168,7 @@ fn check_allowed(chosen: &CpuList, allowed: &[usize]) -> Result<()> {
     let allowed: CpuList = allowed.iter().copied().collect();
     let message = format!(
         "millrace.cpu.list includes CPU {cpu}, but this process may only use CPUs {allowed}; \
-         choose from those, or widen its CPU affinity or cpuset"
+         choose from those, or add it to the cpuset (AllowedCPUs= or --cpuset-cpus)"
     );
     Err(Error::new(Kind::Invalid, message))
 }
@@ -168,11 +204,14 @@ mod tests {
     }
 
     #[test]
-    fn the_default_shard_count_follows_the_quota_and_nothing_is_pinned_under_it() {
+    fn the_default_shard_count_follows_the_quota_and_nothing_is_pinned_under_a_small_one() {
         assert_eq!(shards_and_pin(&[], 64, None), (64, true));
         assert_eq!(shards_and_pin(&[], 512, None), (SHARDS_MAX, true));
-        for (millis, shards) in [(1, 1), (1_000, 1), (2_500, 3), (64_000, 64), (99_000, 64)] {
+        for (millis, shards) in [(1, 1), (1_000, 1), (2_500, 3), (63_500, 64)] {
             assert_eq!(shards_and_pin(&[], 64, Some(millis)), (shards, false), "{millis}");
+        }
+        for millis in [64_000, 99_000] {
+            assert_eq!(shards_and_pin(&[], 64, Some(millis)), (64, true), "{millis}");
         }
         assert_eq!(shards_and_pin(&["millrace.shards=5"], 64, Some(1_000)), (5, false));
     }

@@ -5,6 +5,7 @@
 
 use std::{
     alloc::{Layout, alloc, dealloc, handle_alloc_error},
+    ops::Range,
     ptr::{self, NonNull},
     sync::{
         Arc,
@@ -147,11 +148,21 @@ fn block_at(
 /// Returns the pages of an allocator's block that is about to be freed. The allocator would keep
 /// them unless they lie at the end of its heap, so a cache that shrinks would free no memory.
 pub(super) fn discard_pages(block: &mut Block) {
-    let is_whole = |bytes: usize| bytes.is_multiple_of(sys::page_bytes());
-    if block.page.is_none() && is_whole(block.memory.addr().get()) && is_whole(block.capacity) {
+    let pages = whole_pages(block.memory.addr().get(), block.capacity, sys::page_bytes());
+    if block.page.is_none() && !pages.is_empty() {
         // SAFETY: whole pages that belong to this block alone, to which no handle is left.
-        unsafe { libc::madvise(block.memory.as_ptr().cast(), block.capacity, libc::MADV_DONTNEED) };
+        unsafe {
+            let start = block.memory.add(pages.start);
+            libc::madvise(start.as_ptr().cast(), pages.len(), libc::MADV_DONTNEED);
+        }
     }
+}
+
+/// The offsets of the whole pages in a block. A block is aligned to 4 KiB, so it shares its first
+/// and last page with other allocations if pages are larger.
+pub(super) fn whole_pages(address: usize, capacity: usize, page_bytes: usize) -> Range<usize> {
+    let start = (address.next_multiple_of(page_bytes) - address).min(capacity);
+    start..start + (capacity - start) / page_bytes * page_bytes
 }
 
 /// Gives up a block to which no other handle is left.

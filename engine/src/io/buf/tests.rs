@@ -101,3 +101,16 @@ fn only_sustained_fast_growth_takes_huge_pages() {
     assert_eq!(map(1000, 20)[10..], [PageSize::Huge; 990], "100 MiB/s");
     assert_eq!(map(1, 1000), [PageSize::Small], "after a pause");
 }
+
+#[test]
+fn the_whole_pages_of_a_block_are_discarded_with_any_page_size() {
+    let kib = |address: usize, capacity: usize, page: usize| {
+        let pages = memory::whole_pages(address << 10, capacity << 10, page << 10);
+        (pages.start >> 10, pages.len() >> 10)
+    };
+    assert_eq!(kib(68, 256, 4), (0, 256));
+    assert_eq!(kib(68, 256, 16), (12, 240));
+    assert_eq!(kib(68, 256, 64), (60, 192));
+    assert_eq!(kib(64, 256, 64), (0, 256));
+    assert_eq!([kib(68, 64, 64).1, kib(64, 16, 64).1, kib(68, 4, 64).1], [0; 3]);
+}

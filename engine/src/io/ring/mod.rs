@@ -69,11 +69,11 @@ impl Ring {
         matches!(self.backend, Backend::Uring(_))
     }
 
-    /// Keeps the threads that run this ring's file operations on the CPU of the calling thread,
-    /// which is pinned to `cpu`. Those of the epoll backend inherit it.
-    pub(in crate::io) fn keep_workers_on(&self, cpu: usize) {
-        if let Backend::Uring(uring) = &self.backend {
-            uring.keep_workers_on(cpu);
+    /// Keeps the threads that run this ring's file operations on `cpus`. Call it before the first.
+    pub(in crate::io) fn keep_workers_on(&self, cpus: &[usize]) {
+        match &self.backend {
+            Backend::Uring(uring) => uring.keep_workers_on(cpus),
+            Backend::Epoll(epoll) => epoll.borrow_mut().keep_workers_on(cpus),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Thread pools for work that blocks or runs long.
 //!
 //! All shards share two small pools, for file system calls and for CPU-heavy work,
-//! so that a file operation never waits behind a batch. Threads start on demand and may run on any
-//! CPU that the process had before its shards were pinned. Each further file system gets its own
-//! pool for file system calls, so that a hung disk delays no other.
+//! so that a file operation never waits behind a batch. Threads start on demand and run on the CPUs
+//! of the thread that started the shards. Each further file system gets its own pool for file
+//! system calls, so that a hung disk delays no other.
 //!
 //! Jobs start in order of arrival. A file system call runs even if its caller has gone, whereas
 //! CPU-heavy work is then skipped. A panic in a job aborts the process.

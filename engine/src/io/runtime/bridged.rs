@@ -146,11 +146,11 @@ impl Borrowed {
     }
 }
 
-pub(super) fn executor(cpu: Option<usize>) -> glommio::Result<LocalExecutor, ()> {
-    let placement = cpu.map_or(Placement::Unbound, Placement::Fixed);
+/// An executor that leaves the calling thread's CPUs as they are. Its own thread inherits them.
+pub(super) fn executor() -> glommio::Result<LocalExecutor, ()> {
     // glommio starts a thread for blocking calls, which would look like a second shard.
     sys::set_thread_name("glommio-idle");
-    let made = LocalExecutorBuilder::new(placement)
+    let made = LocalExecutorBuilder::new(Placement::Unbound)
         .preempt_timer(PREEMPT_AFTER)
         .ring_depth(EXECUTOR_RING_DEPTH)
         .io_memory(EXECUTOR_MEMORY_BYTES)

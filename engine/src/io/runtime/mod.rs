@@ -26,6 +26,7 @@ use std::{
 pub use self::{backend::IoBackend, env::RealEnv, scale::MemoryScale};
 use self::{blocking::Blocking, shard::Setup};
 use super::{
+    affinity::{CpuClaim, Placement},
     buf::Pool,
     link::LocalFuture,
     mesh::{self, Mesh, Remote},
@@ -64,7 +65,7 @@ pub struct RuntimeOptions {
     pub spin_us: u32,
     /// Run even with more shards than CPUs, unpinned.
     pub allow_shared_cpus: bool,
-    /// Pin each shard to a CPU of its own, where there are enough.
+    /// Pin each shard to CPUs of its own, if there are enough.
     pub pin: bool,
     /// What runs the tasks.
     pub executor: Executor,
@@ -94,7 +95,7 @@ impl RuntimeOptions {
     /// error is one line.
     pub fn check(&self) -> Result<()> {
         self.check_backend()?;
-        placement(self).map(drop)
+        placements(self).map(drop)
     }
 
     /// For tests: `shards` on whatever CPUs there are, never spinning, with small budgets.
@@ -194,7 +195,7 @@ type Main<M> = Box<dyn Fn(ShardContext<M>) -> LocalFuture<'static, ()> + Send + 
 
 fn start_shards<M: Send + 'static>(options: &RuntimeOptions, main: Main<M>) -> Result<Shards<M>> {
     options.check_backend()?;
-    let placement = placement(options)?;
+    let placements = placements(options)?;
     let blocking = Blocking::new(options.shards);
     let ports = ports(options.shards)?;
     let remote = mesh::weave(&ports);
@@ -203,12 +204,12 @@ fn start_shards<M: Send + 'static>(options: &RuntimeOptions, main: Main<M>) -> R
     let (ready_sender, ready) = mpsc::channel();
     let mut threads = Vec::new();
     let mut starts = Vec::new();
-    for (port, cpu) in ports.into_iter().zip(placement) {
+    for (port, placement) in ports.into_iter().zip(placements) {
         #[expect(clippy::disallowed_methods, reason = "one message per shard")]
         let (start_sender, start) = mpsc::channel();
         let setup = Setup {
             port,
-            cpu,
+            placement,
             options: options.clone(),
             blocking: blocking.clone(),
             ready: ready_sender.clone(),
@@ -243,25 +244,22 @@ fn ports(count: usize) -> Result<Vec<Arc<Port>>> {
         .map_err(|error| failed(format!("cannot create an eventfd: {error}; raise `ulimit -n`")))
 }
 
-/// The CPU of each shard, or none for a shard that is not pinned.
-fn placement(options: &RuntimeOptions) -> Result<Vec<Option<usize>>> {
+/// The CPUs of each shard.
+fn placements(options: &RuntimeOptions) -> Result<Vec<Placement>> {
     let count = options.shards;
     if !(1..=SHARDS_MAX).contains(&count) {
         return Err(failed(format!("{count} shards: choose between 1 and {SHARDS_MAX}")));
     }
-    let cpus = sys::allowed_cpus()
+    let claim = CpuClaim::current()
         .map_err(|error| failed(format!("cannot read the CPU affinity mask: {error}")))?;
-    if count > cpus.len() && !options.allow_shared_cpus {
-        let have = cpus.len();
+    let have = claim.shard_cpus().len();
+    if count > have && !options.allow_shared_cpus {
         return Err(failed(format!(
             "{count} shards on {have} CPUs: use --shards {have}, or let shards share CPUs with \
              --set millrace.shards.share.cpus=true"
         )));
     }
-    if count > cpus.len() || !options.pin {
-        return Ok(vec![None; count]);
-    }
-    Ok(cpus.into_iter().take(count).map(Some).collect())
+    Ok(claim.place(count, options.pin))
 }
 
 #[cfg(test)]

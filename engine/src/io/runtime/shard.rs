@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     error::Result,
-    io::{buf::Pool, local::Local, port::Port, sys},
+    io::{affinity::Placement, buf::Pool, local::Local, port::Port, sys},
     limits::SHARDS_MAX,
     types::ShardId,
 };
@@ -21,7 +21,7 @@ const _: () = assert!(SHARDS_MAX <= u16::MAX as usize);
 /// All that a shard's thread needs to set itself up.
 pub(super) struct Setup {
     pub(super) port: Arc<Port>,
-    pub(super) cpu: Option<usize>,
+    pub(super) placement: Placement,
     pub(super) options: RuntimeOptions,
     pub(super) blocking: Blocking,
     pub(super) ready: mpsc::Sender<()>,
@@ -40,23 +40,31 @@ where
         failed(format!("shard {shard}: {what}: {error}"))
     };
     let options = &setup.options;
-    let spin_us = if setup.cpu.is_some() { options.spin_us } else { 0 };
+    let Placement { cpus, worker_cpus } = &setup.placement;
+    let spin_us = if cpus.is_some() { options.spin_us } else { 0 };
+    let pin = |cpus: &Vec<usize>| {
+        let cannot = |error| explain(&format!("cannot pin its thread to CPUs {cpus:?}"), &error);
+        sys::keep_on(cpus).map_err(cannot)
+    };
+    // Before the shard allocates, because a page comes from the NUMA node that first touches it.
+    cpus.iter().try_for_each(pin)?;
     let full_bytes = options.buffer_budget_bytes;
     let pool = Pool::reduced(options.reduced_buffer_bytes.unwrap_or(full_bytes), full_bytes);
-    if let Some(cpu) = setup.cpu {
-        sys::pin_to(cpu)
-            .map_err(|error| explain(&format!("cannot pin its thread to CPU {cpu}"), &error))?;
-    }
     // The ring first: where io_uring is forbidden it says so, while the executor would panic.
     let ring = options.open_ring(&pool, &setup.port)?;
-    setup.cpu.into_iter().for_each(|cpu| ring.keep_workers_on(cpu));
+    ring.keep_workers_on(worker_cpus);
     let borrowed = match options.executor {
         Executor::Own => None,
-        Executor::Glommio => Some(bridged::executor(setup.cpu).map_err(|error| {
-            let advice = "raise the memlock limit (`ulimit -l`) to 512 KiB per shard, lower \
-                          --shards, or set millrace.executor=native";
-            explain("cannot create glommio's executor", &format!("{error}; {advice}"))
-        })?),
+        Executor::Glommio => {
+            cpus.iter().try_for_each(|_| pin(worker_cpus))?;
+            let executor = bridged::executor().map_err(|error| {
+                let advice = "raise the memlock limit (`ulimit -l`) to 512 KiB per shard, lower \
+                              --shards, or set millrace.executor=native";
+                explain("cannot create glommio's executor", &format!("{error}; {advice}"))
+            })?;
+            cpus.iter().try_for_each(pin)?;
+            Some(executor)
+        }
     };
     setup.ready.send(()).map_err(|error| explain("startup was aborted", &error))?;
     drop(setup.ready);

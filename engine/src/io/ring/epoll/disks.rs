@@ -1,8 +1,8 @@
 //! File operations on the epoll backend, as blocking calls on threads.
 //!
 //! A shard has a queue and a few threads for each file system, so a hung disk delays no other disk,
-//! shard or socket. The threads inherit the shard's CPU. As on io_uring, operations that are in
-//! flight together may run in any order, and none is retried.
+//! shard or socket. As on io_uring, operations that are in flight together may run in any order,
+//! and none is retried.
 //!
 //! A job owns its buffers and a handle on its descriptor until it is back on the shard. Cancelling
 //! removes a job that has not started. A running job is left to finish.
@@ -34,6 +34,8 @@ pub(super) struct Disks {
     /// Indexed by [`DiskQueue`].
     disks: Vec<Disk>,
     outbox: Arc<Outbox>,
+    /// The CPUs of the threads. If it is empty, they inherit those of the shard.
+    cpus: Arc<[usize]>,
 }
 
 /// The way back to the shard.
@@ -72,7 +74,12 @@ struct Job {
 
 impl Disks {
     pub(super) fn new(port: Arc<Port>) -> Self {
-        Self { disks: Vec::new(), outbox: Arc::new(Outbox { finished: SegQueue::new(), port }) }
+        let outbox = Arc::new(Outbox { finished: SegQueue::new(), port });
+        Self { disks: Vec::new(), outbox, cpus: Arc::default() }
+    }
+
+    pub(super) fn keep_threads_on(&mut self, cpus: &[usize]) {
+        self.cpus = cpus.into();
     }
 
     /// The queue of the file system with this device number. Its first thread starts here, so that
@@ -82,7 +89,7 @@ impl Disks {
             return Ok(DiskQueue(known));
         }
         let mut disk = Disk { device, queue: Arc::default(), threads: Vec::new() };
-        disk.add_thread(&self.outbox).map_err(|error| {
+        disk.add_thread(&self.outbox, &self.cpus).map_err(|error| {
             io::Error::other(format!("cannot start a disk thread: {error}; raise `ulimit -u`"))
         })?;
         self.disks.push(disk);
@@ -101,7 +108,7 @@ impl Disks {
         if has_idle_thread {
             disk.queue.changed.notify_one();
         } else if disk.threads.len() < EPOLL_DISK_THREADS {
-            let _the_job_only_waits_longer = disk.add_thread(&self.outbox);
+            let _the_job_only_waits_longer = disk.add_thread(&self.outbox, &self.cpus);
         }
     }
 
@@ -124,10 +131,11 @@ impl Disks {
 }
 
 impl Disk {
-    fn add_thread(&mut self, outbox: &Arc<Outbox>) -> io::Result<()> {
+    fn add_thread(&mut self, outbox: &Arc<Outbox>, cpus: &Arc<[usize]>) -> io::Result<()> {
         let name = format!("disk-{}-{}", outbox.port.shard, self.threads.len());
-        let (queue, outbox) = (self.queue.clone(), outbox.clone());
+        let (queue, outbox, cpus) = (self.queue.clone(), outbox.clone(), cpus.clone());
         let serve = move || {
+            let _works_on_any_cpu = sys::keep_on(&cpus);
             let _guard = AbortOnPanic("a file operation");
             while let Some(mut job) = queue.next_job() {
                 let result = result_of(job.run());

@@ -62,6 +62,11 @@ impl Epoll {
         })
     }
 
+    /// Sets the CPUs of the disk threads.
+    pub(super) fn keep_workers_on(&mut self, cpus: &[usize]) {
+        self.disks.keep_threads_on(cpus);
+    }
+
     /// The queue of the file system with this device number.
     pub(super) fn disk_queue(&mut self, device: u64) -> io::Result<DiskQueue> {
         self.disks.queue_of(device)

@@ -54,12 +54,10 @@ impl Uring {
         })
     }
 
-    /// Keeps the kernel's threads that serve this ring on one CPU. By itself the kernel wakes them
-    /// wherever it likes; the shard that waits for them leaves its own CPU idle (and waking another
-    /// is what costs: measured on two virtual CPUs, p99 of an acknowledgement 9 % less). Where the
-    /// kernel knows no such thing (before 5.14), nothing changes.
-    pub(super) fn keep_workers_on(&self, cpu: usize) {
-        let _unknown = self.uring.borrow().submitter().register_iowq_aff(&sys::only(cpu));
+    /// Keeps the kernel's threads that serve this ring on `cpus`. They do not inherit the affinity
+    /// of the ring's thread, and would otherwise use its whole cpuset, even isolated CPUs.
+    pub(super) fn keep_workers_on(&self, cpus: &[usize]) {
+        let _unknown = self.uring.borrow().submitter().register_iowq_aff(&sys::set_of(cpus));
     }
 
     /// Queues an operation for the driver's next turn. `hold` belongs to the slot of `key`.
