@@ -8,6 +8,7 @@ use std::{
     process::{Command, Output},
 };
 
+use millrace_engine::config::CpuList;
 use millrace_tests::{
     broker::{binary, millrace},
     command::finish,
@@ -21,6 +22,7 @@ const BOOT_ID: &str = "proc/sys/kernel/random/boot_id";
 const MOUNTS: &str = "proc/self/mountinfo";
 const SWAPPINESS: &str = "proc/sys/vm/swappiness";
 const HUGE_PAGES: &str = "sys/kernel/mm/transparent_hugepage/enabled";
+const CPUS: &str = "sys/devices/system/cpu";
 const CLOCK: &str = "sys/devices/system/clocksource/clocksource0/current_clocksource";
 const CLOCKS: &str = "sys/devices/system/clocksource/clocksource0/available_clocksource";
 const NVME: &str = "sys/devices/pci0/0:1/nvme/nvme0/nvme0n1";
@@ -98,6 +100,34 @@ impl Tree {
             tree.put(path, text);
         }
         tree
+    }
+
+    /// Two sockets with CPUs 0-15 and their SMT siblings 16-31. The card is on the first socket,
+    /// and its 16 queues are on CPUs 0-15.
+    fn with_two_sockets() -> Self {
+        let tree = Self::empty();
+        tree.put(&format!("{CPUS}/online"), "0-31");
+        for cpu in 0..32 {
+            let siblings = format!("{},{}", cpu % 16, cpu % 16 + 16);
+            tree.put(&format!("{CPUS}/cpu{cpu}/topology/thread_siblings_list"), &siblings);
+        }
+        for queue in 0..16 {
+            tree.put(&format!("{CARD}/msi_irqs/{}", 100 + queue), "msix");
+            tree.put(&format!("proc/irq/{}/smp_affinity_list", 100 + queue), &queue.to_string());
+        }
+        tree.put(&format!("{CARD}/local_cpulist"), "0-7,16-23");
+        tree.put(&format!("{CARD}/net/eth0/operstate"), "up");
+        tree.link("sys/class/net/eth0", &format!("{CARD}/net/eth0"));
+        tree.put(BOOT_ID, "first");
+        tree
+    }
+
+    /// Applies the plan for a broker on `cpus`. Returns its text, and the CPUs of the 16 queues.
+    fn queues_after_apply(&self, cpus: &str) -> (String, String) {
+        let plan = self.run("apply", &["--yes", "--cpu-list", cpus], 0);
+        let cpu =
+            |irq| self.get(&format!("proc/irq/{irq}/smp_affinity_list")).parse().expect("one");
+        (plan, (100..116).map(cpu).collect::<CpuList>().to_string())
     }
 
     fn add_disks(&self) {
@@ -276,7 +306,8 @@ fn what_does_not_exist_is_reported_and_is_no_error() {
     let tree = Tree::empty();
     let before = tree.snapshot();
     for finding in tree.check().0 {
-        let needs_no_file = finding["check"] == "io-uring" || finding["check"] == "irqbalance";
+        let needs_no_file =
+            ["io-uring", "irqbalance", "tuned"].iter().any(|it| finding["check"] == *it);
         assert!(needs_no_file || finding["status"] == "unavailable", "{finding}");
     }
     assert!(tree.run("apply", &["--yes"], 0).ends_with("Nothing to change.\n"));
@@ -502,4 +533,113 @@ fn a_link_out_of_the_root_is_not_followed() {
     assert!(tree.run("undo", &[], 1).contains("leads out of the --root directory"));
     assert!(!tree.run("apply", &["--yes"], 0).contains(SWAPPINESS));
     assert_eq!(other.get("value"), "33");
+}
+
+#[test]
+fn network_queues_go_to_whole_free_cores() {
+    for (broker, isolated, queues) in [
+        ("2-7", "", "0-1,16-17"),
+        ("18-23", "", "0-1,16-17"),
+        ("1-7", "", "0,8-16,24-29"),
+        ("4-7", "2-7,18-23", "0-1,16-17"),
+        ("0-31", "", "0-7,16-23"),
+    ] {
+        let tree = Tree::with_two_sockets();
+        tree.put(&format!("{CPUS}/isolated"), isolated);
+        let (plan, found) = tree.queues_after_apply(broker);
+        assert_eq!(found, queues, "{broker}");
+        assert!(!plan.contains("irq-cores"), "{plan}");
+        assert!(tree.queues_after_apply(broker).0.ends_with("Nothing to change.\n"));
+    }
+}
+
+#[test]
+fn too_few_free_cores_get_a_warning_and_the_queues_stay_spread() {
+    let local = "0-7,16-23";
+    for (broker, free, cpus) in [("1-31", 0, local), ("0-15", 0, "16-23"), ("1-15,17-31", 1, local)]
+    {
+        let (plan, queues) = Tree::with_two_sockets().queues_after_apply(broker);
+        assert_eq!(queues, cpus, "{broker}");
+        let warning =
+            format!("irq-cores eth0: {free} free for 16 queues (recommended: at least 2)");
+        assert!(plan.contains(&format!("Not changed by apply: {warning}")), "{plan}");
+    }
+}
+
+#[test]
+fn the_paths_of_a_multipath_nvme_disk_are_checked() {
+    let tree = Tree::empty();
+    let head = "sys/devices/virtual/nvme-subsystem/nvme-subsys0/nvme0n1";
+    tree.put(&format!("{head}/queue/scheduler"), "none");
+    tree.put(&format!("{head}/nvme0n1p1/partition"), "1");
+    tree.link("sys/block/nvme0n1", head);
+    tree.link("sys/dev/block/259:1", &format!("{head}/nvme0n1p1"));
+    // The last two belong to another namespace and to another subsystem.
+    for (slot, name) in ["nvme0c0n1", "nvme0c1n1", "nvme0c2n11", "nvme10c3n1"].iter().enumerate() {
+        let path = format!("sys/devices/pci0/0:{slot}/nvme/nvme{slot}/{name}");
+        tree.put(&format!("{path}/queue/scheduler"), "none [bfq]");
+        tree.link(&format!("sys/block/{name}"), &path);
+        tree.put(&format!("sys/devices/pci0/0:{slot}/msi_irqs/4{slot}"), "msix");
+        tree.put(&format!("proc/irq/4{slot}/smp_affinity_list"), &slot.to_string());
+    }
+    tree.put(BOOT_ID, "first");
+    fs::create_dir_all(tree.path("my data/a")).expect("created");
+    tree.mount("259:1", "rw,noatime - xfs /dev/nvme0n1p1 rw");
+    let findings = tree.check();
+    assert_eq!(findings.lines("io-scheduler"), ["change nvme0c0n1: bfq", "change nvme0c1n1: bfq"]);
+    let interrupts = [
+        "ok nvme0c0n1: on CPUs 0, with 1 of 1 interrupts on a single CPU",
+        "ok nvme0c1n1: on CPUs 1, with 1 of 1 interrupts on a single CPU",
+    ];
+    assert_eq!(findings.lines("irq-affinity")[1..], interrupts);
+    let scheduler = "sys/block/nvme0c1n1/queue/scheduler";
+    tree.run("apply", &["--yes"], 0);
+    assert_eq!(tree.get(scheduler), "none");
+    tree.run("undo", &[], 0);
+    assert_eq!(tree.get(scheduler), "bfq");
+}
+
+#[test]
+fn the_scheduler_of_dm_multipath_is_checked() {
+    let tree = Tree::new();
+    fs::create_dir_all(tree.path(&format!("{DM}/mq/0"))).expect("created");
+    assert_eq!(tree.check().lines("io-scheduler")[0], "change dm-0: kyber");
+}
+
+#[test]
+fn a_deep_idle_state_gets_a_note_unless_something_forbids_it() {
+    let tree = Tree::empty();
+    for cpu in 0..3 {
+        for (state, (name, us)) in [("POLL", "0"), ("C1", "2"), ("C6", "170")].iter().enumerate() {
+            for (file, text) in [("name", name), ("latency", us), ("disable", &"0")] {
+                tree.put(&format!("{CPUS}/cpu{cpu}/cpuidle/state{state}/{file}"), text);
+            }
+        }
+        tree.put(&format!("{CPUS}/cpu{cpu}/power/pm_qos_resume_latency_us"), "0");
+    }
+    let idle = || tree.check().lines("cpu-idle").concat();
+    let limit = |us: i32| {
+        fs::write(tree.with_parent("dev/cpu_dma_latency"), us.to_ne_bytes()).expect("written");
+    };
+    assert!(idle().starts_with("note -: C6 takes 170 µs to wake on CPUs 0-2, unless "));
+    limit(2);
+    assert_eq!(idle(), "ok -: C1 takes 2 µs to wake on CPUs 0-2");
+    limit(2_000_000_000);
+    tree.put(&format!("{CPUS}/cpu0/cpuidle/state2/disable"), "1");
+    tree.put(&format!("{CPUS}/cpu1/power/pm_qos_resume_latency_us"), "n/a");
+    assert_eq!(idle(), "note -: C6 takes 170 µs to wake on CPUs 2");
+    tree.put("server.properties", "millrace.cpu.list=0-1");
+    assert_eq!(idle(), "ok -: C1 takes 2 µs to wake on CPUs 0");
+}
+
+#[test]
+fn a_running_tuned_gets_a_note_and_the_unit_starts_after_it() {
+    let tree = Tree::new();
+    tree.put("etc/tuned/active_profile", "throughput-performance");
+    assert_eq!(tree.check().lines("tuned"), ["ok -: not running"]);
+    tree.put("proc/800/comm", "tuned");
+    let plan = tree.run("apply", &["--dry-run"], 0);
+    assert!(plan.contains("Note: tuned: running with the profile throughput-perf"), "{plan}");
+    let unit = include_str!("../../packaging/systemd/millrace-tune.service");
+    assert!(unit.lines().any(|line| line.starts_with("After=") && line.contains("tuned.service")));
 }

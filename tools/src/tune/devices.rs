@@ -10,6 +10,7 @@ use nix::sys::stat::{major, minor};
 
 use super::host::Host;
 
+const BLOCK_DEVICES: &str = "/sys/block";
 const MOUNT_TABLE: &str = "/proc/self/mountinfo";
 
 /// One line of the mount table, as proc_pid_mountinfo(5) describes it.
@@ -77,7 +78,7 @@ fn unescape(text: &str) -> String {
     escapes.iter().fold(text.to_owned(), |text, (escape, letter)| text.replace(escape, letter))
 }
 
-/// A whole block device: a disk, or a device-mapper or md device on top of others.
+/// A whole block device: a disk, or a device-mapper, md or NVMe multipath device on top of others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockDevice {
     directory: PathBuf,
@@ -106,7 +107,21 @@ impl BlockDevice {
     /// The devices directly under it. A disk has none.
     pub fn lower(&self, host: &Host) -> Vec<Self> {
         let slaves = self.directory.join("slaves");
-        host.list(&slaves).iter().filter_map(|name| Self::at(host, &slaves.join(name))).collect()
+        let links = host.list(&slaves).into_iter().map(|name| slaves.join(name));
+        links.chain(self.nvme_paths(host)).filter_map(|link| Self::at(host, &link)).collect()
+    }
+
+    /// With native multipath, `nvme0n1` has a hidden device for each controller, such as
+    /// `nvme0c2n1`. Only those have a scheduler and interrupts. Older kernels have no links to
+    /// them, but the first and the last number of the names always match.
+    fn nvme_paths(&self, host: &Host) -> Vec<PathBuf> {
+        let name = self.name();
+        let numbers = name.strip_prefix("nvme").and_then(|rest| rest.split_once('n'));
+        let Some((subsystem, namespace)) = numbers else { return Vec::new() };
+        let (prefix, suffix) = (format!("nvme{subsystem}c"), format!("n{namespace}"));
+        let is_path = |other: &String| other.starts_with(&prefix) && other.ends_with(&suffix);
+        let paths = host.list(BLOCK_DEVICES).into_iter().filter(is_path);
+        paths.map(|path| Path::new(BLOCK_DEVICES).join(path)).collect()
     }
 
     /// This device and all devices under it, each once.

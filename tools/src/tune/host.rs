@@ -54,8 +54,19 @@ impl Host {
 
     /// The text of a file, without the white space around it.
     pub fn read(&self, path: impl AsRef<Path>) -> io::Result<String> {
-        let bytes = fs::read(self.join(&self.resolve(path)?))?;
-        Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
+        Ok(String::from_utf8_lossy(&self.read_bytes(path)?).trim().to_owned())
+    }
+
+    /// The bytes of a file.
+    pub fn read_bytes(&self, path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+        fs::read(self.join(&self.resolve(path)?))
+    }
+
+    /// Whether a process with this name is running.
+    pub fn is_running(&self, name: &str) -> bool {
+        let has_name =
+            |pid: &u32| self.read(format!("/proc/{pid}/comm")).is_ok_and(|it| it == name);
+        self.numbered("/proc", "").iter().any(has_name)
     }
 
     /// The sorted names in a directory. One that cannot be read has none.

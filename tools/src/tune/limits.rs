@@ -20,5 +20,8 @@ pub const OPEN_FILES_RECOMMENDED: u64 = 100_000;
 /// The recommended limit of locked memory for each shard's io_uring, with a margin.
 pub const LOCKED_BYTES_PER_SHARD: u64 = 1 << 20;
 
-/// The most CPUs that Linux can be built for, which bounds a list of CPUs.
-pub const KERNEL_CPUS_MAX: usize = 8_192;
+/// An idle state that takes longer to wake, in microseconds, gets a note.
+pub const IDLE_EXIT_US_MAX: u64 = 20;
+
+/// The most queues of one network card that one free core is given.
+pub const QUEUES_PER_CORE_MAX: usize = 8;

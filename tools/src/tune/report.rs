@@ -1,7 +1,7 @@
 //! What the commands print: findings, plans, and the results of writes.
 
 use super::{
-    checks::DATA_DIRECTORY,
+    checks::{DATA_DIRECTORY, TUNED},
     finding::{Finding, Status},
     tunable::Change,
 };
@@ -79,6 +79,7 @@ pub fn plan(findings: &[Finding], changes: &[Change]) -> Outcome {
             Status::Warning => "Not changed by apply",
             // A mistyped or unmounted directory would otherwise tune the wrong disk unnoticed.
             Status::Note | Status::Unavailable if finding.check() == DATA_DIRECTORY => "Note",
+            Status::Note if finding.check() == TUNED => "Note",
             _ => continue,
         };
         output.escaped_line(&format!("{label}: {}", finding.headline()))?;

@@ -5,7 +5,9 @@
 
 use std::io;
 
-use super::{host::Host, limits::KERNEL_CPUS_MAX};
+use millrace_engine::io::topology::parse_cpus;
+
+use super::host::Host;
 
 const GOVERNORS: [&str; 6] =
     ["performance", "powersave", "userspace", "ondemand", "conservative", "schedutil"];
@@ -115,20 +117,6 @@ pub struct Change {
     pub from: String,
     /// The value to write.
     pub to: String,
-}
-
-/// The CPUs of a list as the kernel prints it, such as `0-3,8`: ascending and not empty.
-pub fn parse_cpus(text: &str) -> Option<Vec<usize>> {
-    let mut cpus = Vec::new();
-    for item in text.split(',') {
-        let (first, last) = item.split_once('-').unwrap_or((item, item));
-        let (first, last) = (decimal(first)?, decimal(last)?);
-        if first > last || last >= KERNEL_CPUS_MAX || cpus.last().is_some_and(|it| *it >= first) {
-            return None;
-        }
-        cpus.extend(first..=last);
-    }
-    Some(cpus)
 }
 
 /// A number without a sign or a leading zero, which a sysctl would read as octal.

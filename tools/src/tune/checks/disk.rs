@@ -9,10 +9,11 @@ use crate::tune::{
 
 const WRITE_BACK: &str = "write back";
 
-/// The findings about `device`. A device on top of others leaves the scheduling to those.
+/// The findings about `device`. A device on top of others leaves the scheduling to those, unless
+/// it queues requests itself, as dm-multipath does.
 pub fn check(host: &Host, device: &BlockDevice) -> Vec<Finding> {
-    let is_disk = device.lower(host).is_empty();
-    let scheduler = is_disk.then(|| scheduler(host, device));
+    let has_queues = host.resolve(device.directory().join("mq")).is_ok();
+    let scheduler = (has_queues || device.lower(host).is_empty()).then(|| scheduler(host, device));
     scheduler.into_iter().chain([write_cache(host, device)]).collect()
 }
 

@@ -4,17 +4,22 @@
 //! controllers itself, and refuses to move them.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
 };
 
-use millrace_engine::config::{BrokerConfig, CpuList};
+use millrace_engine::{
+    config::{BrokerConfig, CpuList},
+    io::topology::{Topology, parse_cpus},
+    types::lean::LeanSort,
+};
 
 use crate::tune::{
     devices::BlockDevice,
     finding::{Finding, Status},
     host::Host,
-    tunable::{Change, Tunable, parse_cpus},
+    limits::QUEUES_PER_CORE_MAX,
+    tunable::{Change, Tunable},
 };
 
 const CHECK: &str = "irq-affinity";
@@ -31,10 +36,7 @@ struct Interrupt {
 
 /// The findings about irqbalance, each network card, and each disk among `devices`.
 pub fn check(host: &Host, config: &BrokerConfig, devices: &[BlockDevice]) -> Vec<Finding> {
-    let is_balanced = host
-        .numbered("/proc", "")
-        .iter()
-        .any(|pid| host.read(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "irqbalance"));
+    let is_balanced = host.is_running("irqbalance");
     let mut findings = vec![irqbalance(is_balanced)];
     findings.extend(network_cards(host, config, is_balanced));
     let disks = devices.iter().filter(|device| device.lower(host).is_empty());
@@ -64,14 +66,16 @@ fn disk(host: &Host, device: &BlockDevice) -> Finding {
 }
 
 fn network_cards(host: &Host, config: &BrokerConfig, is_balanced: bool) -> Vec<Finding> {
-    let reason = "A shard stalls while its CPU handles packets. Each queue gets one CPU: one that \
-                  millrace.cpu.list leaves free or, if there is none, each CPU in turn.";
+    let reason = "A shard stalls while its core handles packets. Each queue gets one CPU: on a \
+                  core that millrace.cpu.list leaves free or, if there are too few, on each core \
+                  in turn.";
     let unknown = || Finding::new(CHECK, "one CPU for each network queue", reason);
-    let Some(online) = host.read(ONLINE_CPUS).ok().and_then(|text| parse_cpus(&text)) else {
+    let topology = Topology::read(&|path| host.read(path).ok());
+    if topology.online().is_empty() {
         return vec![unknown().found(Status::Unavailable, format!("cannot read {ONLINE_CPUS}"))];
-    };
-    let of_broker = config.cpu_list.as_ref().map_or(online.as_slice(), CpuList::as_slice);
-    let allowed = prefer(&online, |cpu| !of_broker.contains(cpu));
+    }
+    let unused = Unused::of(&topology, config);
+    let (is_confined, unused) = (unused.is_some(), unused.unwrap_or_default());
     let (mut findings, mut seen, mut turn) = (Vec::new(), Vec::new(), 0);
     for name in host.list(INTERFACES) {
         let interface = Path::new(INTERFACES).join(&name);
@@ -79,11 +83,13 @@ fn network_cards(host: &Host, config: &BrokerConfig, is_balanced: bool) -> Vec<F
         let card = controller(host, &interface).filter(|card| !is_down && !seen.contains(card));
         let Some(card) = card else { continue };
         let local = host.read(card.join("local_cpulist")).ok().and_then(|text| parse_cpus(&text));
-        let cpus = prefer(&allowed, |cpu| local.as_ref().is_some_and(|it| it.contains(cpu)));
         let all = interrupts(host, &card);
-        let changes = spread(host, &all, &cpus, &mut turn);
+        let kinds = movable_by_kind(host, &all);
+        let queues = kinds.values().map(Vec::len).max().unwrap_or(0);
+        let cpus = targets(&topology, &unused, &local.unwrap_or_default(), queues);
+        let changes = spread(&kinds, &cpus, &mut turn);
         let recommended = format!("one CPU each, out of {}", CpuList::from_iter(cpus));
-        let finding = Finding::new(CHECK, recommended, reason).about(name);
+        let finding = Finding::new(CHECK, recommended, reason).about(&name);
         findings.push(if all.is_empty() {
             finding.found(Status::Unavailable, NO_INTERRUPTS)
         } else if is_balanced {
@@ -91,6 +97,10 @@ fn network_cards(host: &Host, config: &BrokerConfig, is_balanced: bool) -> Vec<F
         } else {
             finding.with_changes(describe(&all), changes)
         });
+        if is_confined && queues > 0 && !is_balanced {
+            findings
+                .push(free_cores(core_count(&topology, &unused.of_free_cores), queues).about(name));
+        }
         seen.push(card);
     }
     if findings.is_empty() {
@@ -99,23 +109,84 @@ fn network_cards(host: &Host, config: &BrokerConfig, is_balanced: bool) -> Vec<F
     findings
 }
 
+/// The CPUs that are neither the broker's nor isolated for another program.
+#[derive(Default)]
+struct Unused {
+    all: Vec<usize>,
+    /// Those whose SMT siblings are unused too.
+    of_free_cores: Vec<usize>,
+}
+
+impl Unused {
+    /// `None` if the broker has every CPU.
+    fn of(topology: &Topology, config: &BrokerConfig) -> Option<Self> {
+        let (online, listed) = (topology.online(), config.cpu_list.as_ref()?.as_slice());
+        if online.iter().all(|cpu| listed.contains(cpu)) {
+            return None;
+        }
+        let (taken, all): (Vec<usize>, Vec<usize>) = online.iter().partition(|cpu| {
+            listed.contains(cpu) || topology.is_isolated(**cpu) || topology.is_tickless(**cpu)
+        });
+        let taken: BTreeSet<usize> = taken.iter().map(|cpu| topology.core_of(*cpu)).collect();
+        let is_free = |cpu: &usize| !taken.contains(&topology.core_of(*cpu));
+        Some(Self { of_free_cores: all.iter().copied().filter(is_free).collect(), all })
+    }
+}
+
+fn core_count(topology: &Topology, cpus: &[usize]) -> usize {
+    cpus.iter().map(|cpu| topology.core_of(*cpu)).collect::<BTreeSet<_>>().len()
+}
+
+fn cores_needed(queues: usize) -> usize {
+    queues.div_ceil(QUEUES_PER_CORE_MAX).max(1)
+}
+
+fn free_cores(cores: usize, queues: usize) -> Finding {
+    let reason = "Network queues need whole cores that no shard uses, because SMT siblings share a \
+                  core. With too few, apply spreads the queues over the shards' cores. Leave more \
+                  cores out of millrace.cpu.list, or reduce the queues with `ethtool -L`.";
+    let needed = cores_needed(queues);
+    let current = format!("{cores} free for {queues} queues");
+    Finding::new("irq-cores", format!("at least {needed}"), reason)
+        .found(Status::Warning.unless(cores >= needed), current)
+}
+
+/// The CPUs for the `queues` of a card, in the order of dealing. Free cores come first, then the
+/// shards' unused siblings, and then the shards' own CPUs. Of each, the `local` ones come first.
+fn targets(topology: &Topology, unused: &Unused, local: &[usize], queues: usize) -> Vec<usize> {
+    let near = |cpus: &[usize]| prefer(cpus, |cpu| local.contains(cpu));
+    let choices = [&unused.of_free_cores, &unused.all].map(|cpus| [near(cpus), cpus.clone()]);
+    let is_enough = |cpus: &Vec<usize>| core_count(topology, cpus) >= cores_needed(queues);
+    let shared = || near(&prefer(topology.online(), |cpu| !topology.is_isolated(*cpu)));
+    let mut cpus = choices.into_iter().flatten().find(is_enough).unwrap_or_else(shared);
+    cpus.lean_sort_by_key(|cpu| topology.cores_first(*cpu));
+    cpus
+}
+
 /// The `cpus` that are preferred, or all of them if none is.
 fn prefer(cpus: &[usize], is_preferred: impl Fn(&usize) -> bool) -> Vec<usize> {
     let preferred: Vec<usize> = cpus.iter().copied().filter(is_preferred).collect();
     if preferred.is_empty() { cpus.to_vec() } else { preferred }
 }
 
-/// Deals the movable interrupts out to `cpus`. `turn` carries the position over to the next card.
-///
-/// Each kind of queue is dealt separately. Receive and transmit queues often alternate, and would
-/// otherwise put all receive queues on every second CPU.
-fn spread(host: &Host, all: &[Interrupt], cpus: &[usize], turn: &mut usize) -> Vec<Change> {
-    let mut kinds = BTreeMap::<String, Vec<&Interrupt>>::new();
+/// Interrupts by the kind of their queue.
+type Kinds<'i> = BTreeMap<String, Vec<&'i Interrupt>>;
+
+fn movable_by_kind<'i>(host: &Host, all: &'i [Interrupt]) -> Kinds<'i> {
+    let mut kinds = Kinds::new();
     for interrupt in all {
         if !host.is_read_only(Tunable::IrqAffinity(interrupt.number).path()) {
             kinds.entry(queue_kind(host, interrupt.number)).or_default().push(interrupt);
         }
     }
+    kinds
+}
+
+/// Deals the interrupts out to `cpus`. `turn` carries the position over to the next card.
+///
+/// Each kind of queue is dealt separately. Receive and transmit queues often alternate, and would
+/// otherwise put all receive queues on every second CPU.
+fn spread(kinds: &Kinds<'_>, cpus: &[usize], turn: &mut usize) -> Vec<Change> {
     let mut changes = Vec::new();
     for queues in kinds.values() {
         let dealt = cpus.iter().cycle().skip(*turn % cpus.len());

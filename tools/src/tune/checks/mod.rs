@@ -4,6 +4,7 @@ mod cpu;
 mod disk;
 mod file_system;
 mod fsync;
+mod idle;
 mod interrupts;
 mod memory;
 mod process;
@@ -21,6 +22,9 @@ use super::{
 /// The check that says which devices are under a data directory.
 pub const DATA_DIRECTORY: &str = "data-directory";
 
+/// The check for a daemon that writes the same settings as `apply`.
+pub const TUNED: &str = "tuned";
+
 /// How far the checks go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
@@ -32,7 +36,8 @@ pub enum Depth {
 
 /// The findings for a broker with the settings `config` on `host`.
 pub fn run(host: &Host, config: &BrokerConfig, depth: Depth) -> Vec<Finding> {
-    let mut findings = vec![cpu::governor(host), cpu::clock_source(host)];
+    let mut findings =
+        vec![tuned(host), cpu::governor(host), idle::check(host, config), cpu::clock_source(host)];
     findings.extend(memory::check(host));
     findings.extend(process::limits(host, config));
     if depth == Depth::Probe {
@@ -42,6 +47,20 @@ pub fn run(host: &Host, config: &BrokerConfig, depth: Depth) -> Vec<Finding> {
     findings.extend(devices.iter().flat_map(|device| disk::check(host, device)));
     findings.extend(interrupts::check(host, config, &devices));
     findings
+}
+
+fn tuned(host: &Host) -> Finding {
+    let reason = "tuned's profiles also set the governor, swappiness and huge pages, and overwrite \
+                  the values of apply whenever tuned restarts or switches profiles. Run apply \
+                  again after that, or put the values into a profile of your own.";
+    let finding = Finding::new(TUNED, "not running, or a profile with the same values", reason);
+    if !host.is_running("tuned") {
+        return finding.found(Status::Ok, "not running");
+    }
+    match host.read("/etc/tuned/active_profile").ok().filter(|name| !name.is_empty()) {
+        Some(name) => finding.found(Status::Note, format!("running with the profile {name}")),
+        None => finding.found(Status::Note, "running"),
+    }
 }
 
 /// Checks each file system with a data directory once, and returns the devices under them.
