@@ -427,6 +427,9 @@ pub const UNAUTHENTICATED_BASE_BYTES: usize = 24 << 10;
 /// The bytes after which a handshake between nodes must be complete.
 pub const PEER_HANDSHAKE_BYTES_MAX: usize = 64 << 10;
 
+/// How often a starting node looks whether it has the ACLs, to check its anonymous links again.
+pub(crate) const PEER_ACL_POLL: Duration = Duration::from_millis(50);
+
 /// The pause before a node tries again to authenticate to another.
 pub const PEER_REFUSED_PAUSE: Duration = Duration::from_millis(500);
 

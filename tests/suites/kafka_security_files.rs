@@ -279,23 +279,57 @@ fn nodes_do_without_client_certificates_and_host_names_if_the_file_says_so() {
     wait_for_log(node, "set listener.name.controller.ssl.client.auth=required");
 }
 
-#[test]
-fn a_plaintext_controller_listener_is_open_only_until_the_cluster_has_an_acl() {
+/// Three running nodes that admit each other only because the cluster resource has no ACL.
+fn start_anonymous() -> Cluster {
     let settings = [AUTHORIZER, ("allow.everyone.if.no.acl.found", "true")];
     let mut cluster = configure(3, ["PLAINTEXT"; 2], &settings);
     for node in cluster.nodes() {
         node.set("millrace.peer.listener", &format!("0.0.0.0:{}", peer_address(node).port()));
     }
     assert_replicates(&mut cluster, &[1, 2, 3]);
-    let node = cluster.node(1);
-    wait_for_log(node, "will refuse each other once the cluster resource has an ACL");
+    cluster
+}
+
+fn add_cluster_acl(node: &Node) {
     let allow = "acls add --allow-principal User:ops --operation Alter --cluster";
     let line = format!("{allow} --bootstrap-server {}", node.address());
     assert!(command::run(&line.split(' ').collect::<Vec<_>>(), "").status.success());
+}
+
+fn wait_for_refusal(node: &Node) {
     eventually("a new link is refused", || {
         TcpStream::connect(peer_address(node)).ok()?.write_all(b"MRPL\xff\xff").ok()?;
-        node.log().contains("the user ANONYMOUS lacks ClusterAction").then_some(())
+        node.latest_log().contains("the user ANONYMOUS lacks ClusterAction").then_some(())
     });
+}
+
+#[test]
+fn a_plaintext_controller_listener_is_open_only_until_the_cluster_has_an_acl() {
+    let mut cluster = start_anonymous();
+    let node = cluster.node(1);
+    wait_for_log(node, "will refuse each other once the cluster resource has an ACL");
+    add_cluster_acl(node);
+    wait_for_refusal(node);
+    // Alone it never catches up, so it has only the ACLs on its disk.
+    cluster.nodes().iter_mut().for_each(Node::kill);
+    cluster.node(1).spawn();
+    wait_for_refusal(cluster.node(1));
+}
+
+#[test]
+fn an_anonymous_link_to_a_starting_node_is_closed_once_that_node_has_the_acls() {
+    let mut cluster = start_anonymous();
+    cluster.node(3).kill();
+    // The other nodes allow anonymous links, so that node 3 can catch up.
+    for id in [1, 2] {
+        cluster.node(id).kill();
+        cluster.node(id).set("super.users", "User:ANONYMOUS");
+    }
+    [1, 2].into_iter().for_each(|id| cluster.node(id).spawn());
+    [1, 2].into_iter().for_each(|id| cluster.node(id).wait_until_ready());
+    add_cluster_acl(cluster.node(1));
+    cluster.node(3).spawn();
+    wait_for_log(cluster.node(3), "closing a link from this node's startup: the user ANONYMOUS");
 }
 
 /// The nodes of the manual, whose only client listener has SCRAM over TLS, with metrics on.

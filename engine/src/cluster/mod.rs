@@ -50,7 +50,7 @@ mod watchdog;
 
 pub use node::Node;
 pub(crate) use quorum::OnlyMember;
-pub use quorum::QuorumRecovery;
+pub use quorum::{QuorumRecovery, stored_image};
 pub use shared::NodeOptions;
 pub use status::{MemberStatus, QuorumStatus, SharedStatus};
 

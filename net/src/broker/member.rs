@@ -3,7 +3,7 @@
 use std::sync::{Arc, atomic::AtomicU64};
 
 use millrace_engine::{
-    cluster::{NodeOptions, SharedStatus},
+    cluster::{NodeOptions, SharedStatus, stored_image},
     config::{BrokerConfig, Founding, MemberConfig, Mode, address_text},
     error::{Error, Kind, Result},
     io::{health::DiskHealth, net::Listener},
@@ -40,6 +40,10 @@ pub(super) fn prepare(
     if let Some(local) = local.as_mut().filter(|local| !local.is_member()) {
         let is_only_voter = member.seeds.len() <= 1 && cluster.is_controller && cluster.is_broker;
         convert(local, is_only_voter || founding.is_some())?;
+    }
+    if let Some((links, local)) = security.as_ref().and_then(|it| it.control()).zip(local.as_ref())
+    {
+        links.apply_stored_acls(|| stored_image(config.clone(), local));
     }
     let (host, port) = &member.advertised;
     let address =

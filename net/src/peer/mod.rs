@@ -3,14 +3,14 @@
 mod handshake;
 mod link;
 
-use std::{io, rc::Rc, sync::Arc, time::Duration};
+use std::{io, net::IpAddr, rc::Rc, sync::Arc, time::Duration};
 
 use millrace_engine::{
     io::{
-        Clock,
+        Clock, Spawn,
         buf::Pool,
         link::{Destination, Link, LocalFuture, Network},
-        net::{Handshake, Incoming, TcpNetwork},
+        net::{Handshake, Incoming, Stream, TcpNetwork},
         race,
         runtime::RealEnv,
     },
@@ -20,7 +20,7 @@ use millrace_engine::{
 use self::handshake::{Failure, Handshaker};
 use crate::{
     handler::LoginTurns,
-    limits::{PEER_REFUSED_PAUSE, UNAUTHENTICATED_PEERS_BYTES},
+    limits::{PEER_ACL_POLL, PEER_REFUSED_PAUSE, UNAUTHENTICATED_PEERS_BYTES},
     security::{ANONYMOUS, Admission, LinkSecurity, PeerSecurity, audit},
 };
 
@@ -59,6 +59,47 @@ struct SecureNetwork {
 }
 
 impl SecureNetwork {
+    /// Authenticates the node that has connected.
+    async fn admit(&self, stream: Stream, is_plain: bool) -> Option<Rc<dyn Link>> {
+        let address = stream.peer().ip();
+        let refuse = |why: &str| audit::failed_login(self.security.name(), address, None, why);
+        if self.security.is_plaintext() {
+            let allowed = self.security.authorize(ANONYMOUS, address);
+            allowed.map_err(|why| refuse(&why)).ok()?;
+            return is_plain.then(|| Rc::new(stream) as Rc<dyn Link>);
+        }
+        if is_plain {
+            refuse("the other node uses PLAINTEXT");
+            return None;
+        }
+        let ticket = self.admission.admit(address);
+        let expired = async { refuse(ticket.expired(&self.env).await) };
+        let handshake = Box::pin(Handshaker::new(self, stream, Some(&ticket)).accept());
+        match race(handshake, expired).await? {
+            Ok(link) => return Some(Rc::new(link) as Rc<dyn Link>),
+            Err(Failure::Refused(reason)) => refuse(&reason),
+            Err(Failure::Silent | Failure::Closed) => {}
+        }
+        None
+    }
+
+    /// Closes an anonymous link if the ACLs deny it, once this node has them.
+    fn check_later(&self, link: &Rc<dyn Link>, address: IpAddr) {
+        let (link, security, env) = (Rc::downgrade(link), self.security.clone(), self.env.clone());
+        self.env.spawn(async move {
+            while !security.has_acls() && link.strong_count() > 0 {
+                env.sleep(PEER_ACL_POLL).await;
+            }
+            if let Some((link, why)) =
+                link.upgrade().zip(security.authorize(ANONYMOUS, address).err())
+            {
+                let why = format!("closing a link from this node's startup: {why}");
+                audit::failed_login(security.name(), address, None, &why);
+                link.close();
+            }
+        });
+    }
+
     /// Gives up on a silent host as early as a plaintext node does.
     async fn in_time<T>(&self, connecting: impl Future<Output = io::Result<T>>) -> io::Result<T> {
         let outcome = race(connecting, self.env.sleep(PEER_CONNECT_TIMEOUT)).await;
@@ -114,27 +155,13 @@ impl Network for SecureNetwork {
             return TcpNetwork.accept(incoming);
         }
         Box::pin(async move {
-            let stream = incoming.attach();
+            let (stream, is_early) = (incoming.attach(), self.security.admits_before_acls());
             let address = stream.peer().ip();
-            let refuse = |why: &str| audit::failed_login(self.security.name(), address, None, why);
-            if self.security.is_plaintext() {
-                let allowed = self.security.authorize(ANONYMOUS, address);
-                allowed.map_err(|why| refuse(&why)).ok()?;
-                return is_plain.then(|| Rc::new(stream) as Rc<dyn Link>);
+            let link = self.admit(stream, is_plain).await?;
+            if is_early {
+                self.check_later(&link, address);
             }
-            if is_plain {
-                refuse("the other node uses PLAINTEXT");
-                return None;
-            }
-            let ticket = self.admission.admit(address);
-            let expired = async { refuse(ticket.expired(&self.env).await) };
-            let handshake = Box::pin(Handshaker::new(self, stream, Some(&ticket)).accept());
-            match race(handshake, expired).await? {
-                Ok(link) => return Some(Rc::new(link) as Rc<dyn Link>),
-                Err(Failure::Refused(reason)) => refuse(&reason),
-                Err(Failure::Silent | Failure::Closed) => {}
-            }
-            None
+            Some(link)
         })
     }
 }

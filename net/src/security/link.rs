@@ -8,6 +8,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use millrace_engine::{
     acl::{Operation, Resource},
     config::{BrokerConfig, SecurityProtocol},
+    meta::Image,
 };
 
 use super::{
@@ -162,17 +163,22 @@ impl LinkSecurity {
         if self.names_nodes { self.check_name(user, node) } else { self.authorize(user, address) }
     }
 
-    /// Kafka's rule. Until the node has the ACLs, only the settings can allow a user.
+    /// Kafka's rule. Until the node has caught up, only the settings can allow a user.
     pub(crate) fn authorize(&self, user: &str, address: IpAddr) -> Result<()> {
         let Some(authorizer) = &self.config.security.authorizer else { return Ok(()) };
+        let allows = |image: Arc<Image>| {
+            image.access(user, address).allows(Operation::ClusterAction, Resource::CLUSTER)
+        };
+        // This comes first, because it is gone once the node has caught up.
+        let stored = self.metadata.stored();
         let is_allowed = match self.metadata.get() {
             _ if self.own_user.as_deref() == Some(user) => true,
-            Some(image) => {
-                image.access(user, address).allows(Operation::ClusterAction, Resource::CLUSTER)
-            }
+            Some(image) => allows(image),
             None => {
                 authorizer.super_users.contains(&format!("User:{user}"))
-                    || authorizer.allow_everyone_if_no_acl && self.is_anonymous()
+                    || authorizer.allow_everyone_if_no_acl
+                        && self.is_anonymous()
+                        && stored.is_none_or(allows)
             }
         };
         match is_allowed {
@@ -180,6 +186,27 @@ impl LinkSecurity {
             false => Err(format!(
                 "the user {user} lacks ClusterAction; if it is a node's, add it to super.users"
             )),
+        }
+    }
+
+    /// Whether anonymous nodes are admitted although this node has not caught up with the ACLs.
+    /// No quorum could form otherwise. Their links must be checked again later.
+    pub(crate) fn admits_before_acls(&self) -> bool {
+        let relies_on_acls = self.config.security.authorizer.as_ref().is_some_and(|it| {
+            it.allow_everyone_if_no_acl && !it.super_users.contains(&format!("User:{ANONYMOUS}"))
+        });
+        relies_on_acls && self.is_anonymous() && !self.has_acls()
+    }
+
+    /// Whether the node has caught up with the metadata.
+    pub(crate) fn has_acls(&self) -> bool {
+        self.metadata.get().is_some()
+    }
+
+    /// Makes the ACLs that a starting node has on its disk apply to anonymous nodes.
+    pub(crate) fn apply_stored_acls(&self, read: impl FnOnce() -> Option<Image>) {
+        if let Some(image) = self.admits_before_acls().then(read).flatten() {
+            self.metadata.set_stored(image);
         }
     }
 

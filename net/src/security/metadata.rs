@@ -8,16 +8,34 @@ use super::lock;
 
 /// Clones share the image.
 #[derive(Clone, Default)]
-pub(crate) struct LatestImage(Arc<Mutex<Option<Arc<Image>>>>);
+pub(crate) struct LatestImage(Arc<Mutex<Option<Known>>>);
+
+enum Known {
+    /// What the node had on its disk at startup.
+    Stored(Arc<Image>),
+    Current(Arc<Image>),
+}
 
 impl LatestImage {
     /// Only for a node that has caught up, because an old image has revoked users and ACLs.
     pub(crate) fn set(&self, image: Arc<Image>) {
-        lock(&self.0).replace(image);
+        lock(&self.0).replace(Known::Current(image));
+    }
+
+    /// Notes the metadata on the disk of a node that is starting.
+    pub(super) fn set_stored(&self, image: Image) {
+        lock(&self.0).get_or_insert(Known::Stored(Arc::new(image)));
+    }
+
+    /// The metadata on the disk, until the node has caught up. It may deny access, but grants none.
+    pub(super) fn stored(&self) -> Option<Arc<Image>> {
+        let Some(Known::Stored(image)) = &*lock(&self.0) else { return None };
+        Some(image.clone())
     }
 
     /// `None` until the node has caught up.
     pub(super) fn get(&self) -> Option<Arc<Image>> {
-        lock(&self.0).clone()
+        let Some(Known::Current(image)) = &*lock(&self.0) else { return None };
+        Some(image.clone())
     }
 }

@@ -33,7 +33,6 @@ use openraft::{
 };
 
 pub(crate) use self::offline::OnlyMember;
-pub use self::recovery::QuorumRecovery;
 pub(super) use self::{
     checkpoint::CheckpointFile, file::DiskQuorumFile, salvage::set_aside_if_corrupt,
 };
@@ -45,6 +44,7 @@ use self::{
     store::Store,
     timing::Timeouts,
 };
+pub use self::{offline::stored_image, recovery::QuorumRecovery};
 use super::{metadata::Metadata, peers::Peers, runtime::Runtime};
 use crate::{
     error::{Error, Kind, Result},

@@ -7,7 +7,7 @@ use crate::{
     config::BrokerConfig,
     error::{Error, Kind, Result},
     meta::{
-        LocalMetadata, MetaRecord, State, StoppedQuorum,
+        Image, LocalMetadata, MetaRecord, State, StoppedQuorum,
         replicated::{decode_records, encode_records},
     },
     peer::control::{Change, Entry, EntryId, Members, Payload, Stored},
@@ -63,6 +63,15 @@ impl Found {
         self.voters.sort_unstable();
         self.voters.dedup();
     }
+}
+
+/// The metadata in the quorum's file of a stopped member, including uncommitted changes. `None` if
+/// the file is missing or unreadable, which startup then deals with.
+#[must_use]
+pub fn stored_image(config: Arc<BrokerConfig>, local: &LocalMetadata) -> Option<Image> {
+    let records = decode(&local.read_file(FILE_NAME).ok()??).ok()?;
+    let empty = State::replicated(config, local.cluster_id(), local.node_id());
+    Some(Found::replay(empty, records).ok()?.state.image().clone())
 }
 
 /// The quorum of a cluster with one node. That node commits its whole log at its next start.
