@@ -34,6 +34,26 @@ macro_rules! typed_row {
     };
 }
 
+/// As `typed_row`, for a request that changes the offsets of a group.
+macro_rules! offsets_row {
+    ($key:ident, $permission:expr, $factor:literal, $handler:path) => {
+        Row {
+            api_key: ApiId::$key,
+            kind: Kind::Plain,
+            permission: $permission,
+            effect: Effect::Changes,
+            memory_factor: 1,
+            decoded_factor: $factor,
+            run: |call| {
+                let writer = api::groups::OffsetWriter::of(call.header.client_id.as_deref());
+                Box::pin(typed_call(call, $factor, move |broker, _, version, request| {
+                    $handler(broker, writer, version, request)
+                }))
+            },
+        }
+    };
+}
+
 /// A request in a share session.
 macro_rules! share_row {
     ($key:ident, $factor:literal, $request:ty) => {
@@ -148,7 +168,7 @@ pub const ROWS: &[Row<ApiId>] = &[
     typed_row!(ListOffsets, To(Describe, Topic), Reads, 65, api::list_offsets::list_offsets),
     // It makes topics where `auto.create.topics.enable` says so.
     mutating_row!(Metadata, To(Describe, Topic), 77, api::metadata::metadata),
-    typed_row!(OffsetCommit, To(Read, Group), Changes, 72, api::groups::offset_commit),
+    offsets_row!(OffsetCommit, To(Read, Group), 72, api::groups::offset_commit),
     typed_row!(OffsetFetch, To(Describe, Group), Reads, 81, api::groups::offset_fetch),
     // It makes the topic of the groups' records.
     typed_row!(
@@ -269,7 +289,7 @@ pub const ROWS: &[Row<ApiId>] = &[
         65,
         api::reassignments::list_partition_reassignments
     ),
-    typed_row!(OffsetDelete, To(Delete, Group), Changes, 19, api::groups::offset_delete),
+    offsets_row!(OffsetDelete, To(Delete, Group), 19, api::groups::offset_delete),
     typed_row!(
         DescribeClientQuotas,
         To(DescribeConfigs, Cluster),
@@ -426,17 +446,15 @@ pub const ROWS: &[Row<ApiId>] = &[
         65,
         api::groups::describe_share_group_offsets
     ),
-    typed_row!(
+    offsets_row!(
         AlterShareGroupOffsets,
         To(Read, Group),
-        Changes,
         65,
         api::groups::alter_share_group_offsets
     ),
-    typed_row!(
+    offsets_row!(
         DeleteShareGroupOffsets,
         To(Delete, Group),
-        Changes,
         69,
         api::groups::delete_share_group_offsets
     ),

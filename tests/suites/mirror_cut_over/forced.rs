@@ -5,7 +5,10 @@ use std::fs;
 use millrace_net::client::admin::{End, MirrorState};
 use millrace_tests::{broker::Broker, command::finish, suspend::Suspended};
 
-use super::sides::{Side, Sides, assert_has};
+use super::{
+    sides::{Side, Sides, TOPIC, assert_has},
+    vendor::{Rules, Vendor},
+};
 
 /// The flag that makes a command give up on a frozen source soon.
 pub fn impatient(broker: &Broker) -> String {
@@ -98,4 +101,18 @@ fn the_fence_can_be_lifted_after_the_target_has_died() {
     sides.done("cut-over --cancel --force --yes");
     sides.old.produce("d");
     assert_eq!(sides.old.values(), "a b c d");
+}
+
+#[test]
+fn force_keeps_the_offsets_of_a_partition_that_has_stopped() {
+    let (sides, _vendor, _target) =
+        Vendor::start(Rules { hides_topic_ids: true, ..Rules::default() });
+    sides.old.commit("billing", 2);
+    sides.done("run --exit-at-end");
+    sides.old.tool("topics delete --topic orders", "");
+    sides.old.create(TOPIC, 1, &[]);
+    sides.old.produce("w x y z");
+    assert_has(&sides.exits(1, "run --exit-at-end"), &["orders-0 stopped"]);
+    sides.done("cut-over --force --yes");
+    assert_eq!(sides.new.offset("billing"), Some(2));
 }

@@ -185,3 +185,14 @@ fn a_standby_has_the_start_offsets_and_dead_letter_settings_of_a_share_group() {
     assert_eq!(sides.new.setting("dlq.orders", opt_in).0, "true");
     assert_has(&sides.new.tool("configs describe --group workers", ""), &[setting]);
 }
+
+#[test]
+fn a_share_group_without_start_offsets_keeps_its_settings() {
+    let (sides, _brokers) = Sides::start();
+    let setting = "share.auto.offset.reset=earliest";
+    sides.old.tool(&format!("configs alter --group workers --add-config {setting}"), "");
+    let none = [((TOPIC.into(), 0), Committed::at(-1))].into();
+    assert_eq!(sides.old.admin().alter_share_offsets("workers", &none), Ok([].into()));
+    sides.done("cut-over --yes");
+    assert_eq!(work(&sides.new, ("workers", TOPIC), 3).1, ["a", "b", "c"]);
+}

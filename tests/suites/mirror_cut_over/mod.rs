@@ -8,4 +8,5 @@ mod planned;
 mod products;
 mod secured;
 pub mod sides;
+mod suspended;
 mod vendor;

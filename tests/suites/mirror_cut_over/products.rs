@@ -115,6 +115,45 @@ fn a_fence_for_markers_sets_a_codec_that_is_restored_and_never_copied() {
 }
 
 #[test]
+fn the_codec_of_a_fence_is_restored_although_its_size_limit_is_gone() {
+    let (sides, _vendor, _target) = Vendor::start(Rules::default());
+    sides.old.begin("shop", "d").commit().expect("committed");
+    sides.old.create("packed", 1, &[(CODEC, "lz4")]);
+    let codecs = || [TOPIC, "packed"].map(|it| sides.old.setting(it, CODEC));
+    let own = codecs();
+    let (mut cut_over, _open) = sides.hold_cut_over("e");
+    cut_over.kill();
+    assert_eq!(codecs().map(|it| it.0), ["gzip", "gzip"]);
+    for topic in [TOPIC, "packed"] {
+        sides.old.tool(&format!("configs alter --topic {topic} --delete-config {LIMIT}"), "");
+    }
+    sides.done("cut-over --cancel");
+    assert_eq!(codecs(), own);
+}
+
+/// Release 0.3.0 selected vendors' topics by default, as `--include` does here.
+#[test]
+fn a_cut_over_that_has_fenced_a_vendors_topic_is_finished_or_cancelled_with_it() {
+    const CANARY: &str = "__amazon_msk_canary";
+    for (line, state) in [
+        ("cut-over --cancel", MirrorState::Copying),
+        ("cut-over --yes", MirrorState::Open),
+        ("cut-over --force --yes", MirrorState::Open),
+    ] {
+        let (sides, _vendor, _target) = Vendor::start(Rules::default());
+        sides.old.create(CANARY, 1, &[]);
+        let (mut cut_over, mut open) = sides.hold("cut-over --yes --include .*", &sides.old, "d");
+        cut_over.kill();
+        open.abort().expect("aborted");
+        assert!(sides.old.setting(CANARY, LIMIT).1, "it is fenced");
+        sides.done(line);
+        let copies = sides.new.admin().describe_mirrors().expect("Millrace").topics;
+        assert_eq!(copies[CANARY].mirror.state, state, "{line}");
+        assert_eq!(sides.old.setting(CANARY, LIMIT).1, state == MirrorState::Open, "{line}");
+    }
+}
+
+#[test]
 fn an_old_kafka_with_followers_is_fenced_only_while_they_are_in_sync() {
     let rules = Rules { is_old: true, followers: 1, is_lagging: true, ..Rules::default() };
     let (sides, vendor, _target) = Vendor::start(rules);

@@ -33,6 +33,8 @@ pub struct Rules {
     pub has_fixed_codec: bool,
     /// Only groups with members are listed.
     pub hides_empty_groups: bool,
+    /// Metadata has no topic IDs, as before Kafka 2.8.
+    pub hides_topic_ids: bool,
     /// It lacks some APIs that came after Kafka 2.5.
     pub is_old: bool,
     /// Each partition claims this many more replicas.
@@ -91,14 +93,14 @@ fn relay(mut client: TcpStream, upstream: SocketAddr, rules: &Mutex<Rules>) -> i
     }
 }
 
-fn read_frame(socket: &mut TcpStream) -> io::Result<Vec<u8>> {
+pub fn read_frame(socket: &mut TcpStream) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     socket.read_exact(&mut length)?;
     let mut frame = vec![0; u32::from_be_bytes(length) as usize];
     socket.read_exact(&mut frame).map(|()| frame)
 }
 
-fn framed(body: &[u8]) -> Vec<u8> {
+pub fn framed(body: &[u8]) -> Vec<u8> {
     [&u32::try_from(body.len()).expect("a small frame").to_be_bytes(), body].concat()
 }
 
@@ -151,6 +153,11 @@ impl Rules {
             ApiKey::ListGroups if self.hides_empty_groups => {
                 let mut response = ListGroupsResponse::read(body, version).ok()?;
                 response.groups.retain(|it| it.group_state.as_str() != "Empty");
+                out.response(version, id, &response)
+            }
+            ApiKey::Metadata if self.hides_topic_ids => {
+                let mut response = MetadataResponse::read(body, version).ok()?;
+                response.topics.iter_mut().for_each(|it| it.topic_id = Default::default());
                 out.response(version, id, &response)
             }
             ApiKey::Metadata if self.followers > 0 => {

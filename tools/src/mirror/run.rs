@@ -133,6 +133,8 @@ struct Follower {
     copier: Arc<Copier>,
     source: Admin,
     target: Admin,
+    /// The target for the syncer. It refuses offsets that arrive after a cut-over.
+    sync_target: Admin,
     selection: Selection,
     syncer: Syncer,
     retries: Retries,
@@ -152,9 +154,10 @@ impl Follower {
         {
             return Err(error.during("source").into());
         }
+        let sync_target = sides.target.only_while_copying().quiet_admin()?;
         let copier = Arc::new(Copier::start(sides, selection.clone(), options)?);
         let (syncer, (retries, late, lifted)) = (Syncer::new(scope), Default::default());
-        Ok(Self { copier, source, target, selection, syncer, retries, late, lifted })
+        Ok(Self { copier, source, target, sync_target, selection, syncer, retries, late, lifted })
     }
 
     fn follow(&mut self) -> ! {
@@ -211,7 +214,7 @@ impl Follower {
     /// Leaves out stopped and unchecked partitions, whose offsets may name other records.
     fn sync(&mut self, running: &BTreeMap<Key, Option<Checkpoint>>) -> Outcome {
         let checked = running.iter().filter(|it| it.1.is_some()).map(|it| it.0.clone());
-        Ok(self.syncer.pass(&mut self.source, &mut self.target, &checked.collect())?)
+        Ok(self.syncer.pass(&mut self.source, &mut self.sync_target, &checked.collect())?)
     }
 
     /// Fails if no topic is selected, or one is sealed and so cannot reach its end.

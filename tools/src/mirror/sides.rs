@@ -6,9 +6,12 @@ use std::{
 };
 
 use clap::{ArgGroup, Args};
-use millrace_net::client::{
-    admin::Admin, config::ClientConfig, error::ClientError, mirror::Connection,
-    security::ClientSecurity,
+use millrace_net::{
+    client::{
+        admin::Admin, config::ClientConfig, error::ClientError, mirror::Connection,
+        security::ClientSecurity,
+    },
+    wire::mirror::COPYING_CLIENT_SUFFIX,
 };
 
 use crate::{
@@ -99,6 +102,13 @@ impl Side {
     pub fn with_short_timeouts(&self) -> Self {
         let mut side = self.with_timeout(10_000);
         side.config.default_api_timeout_ms = self.config.default_api_timeout_ms.min(30_000);
+        side
+    }
+
+    /// The same cluster, which then refuses group offsets of topics that are not being copied.
+    pub fn only_while_copying(&self) -> Self {
+        let mut side = self.clone();
+        side.config.client_id.push_str(COPYING_CLIENT_SUFFIX);
         side
     }
 

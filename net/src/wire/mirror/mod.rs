@@ -64,6 +64,10 @@ pub use self::{
 };
 pub use super::versions::MIRROR_VERSION as VERSION;
 
+/// A client whose ID ends with this may change group offsets only of topics that are being copied.
+/// It gets POLICY_VIOLATION for other topics.
+pub const COPYING_CLIENT_SUFFIX: &str = "+millrace.copying";
+
 /// A client with this software name gets a feature of the same name in ApiVersions. The feature is
 /// finalized once all nodes support mirrored topics.
 pub(crate) const FEATURE: &str = "millrace.mirror";

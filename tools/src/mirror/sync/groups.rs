@@ -3,10 +3,13 @@
 use std::time::{Duration, Instant};
 
 use millrace_engine::types::lean::LeanCollect;
-use millrace_net::client::{
-    admin::{Admin, AlterOp, ConfigSource, End, MirrorState, Mirrors, Resource},
-    error::Result,
-    group::Partitions,
+use millrace_net::{
+    client::{
+        admin::{Admin, AlterOp, ConfigSource, End, MirrorState, Mirrors, Resource},
+        error::Result,
+        group::Partitions,
+    },
+    wire::ErrorCode,
 };
 
 use super::{
@@ -87,6 +90,8 @@ pub fn copy(
         if read_at.elapsed() <= FRESH || offsets::is_current(target, edit)? {
             match offsets::apply_unless_joined(target, edit) {
                 Err(error) if error.is_retriable() => return Err(error),
+                // A cut-over has sealed one of the topics. The next pass copies the others.
+                Err(error) if error.code() == ErrorCode::PolicyViolation => return result,
                 applied => result = result.and(applied),
             }
         }

@@ -24,7 +24,7 @@ use millrace_engine::{
     io::Clock,
     limits::METADATA_HOLD,
     meta::{Image, Topic},
-    types::PartitionIndex,
+    types::{MirrorState, PartitionIndex, TopicId},
 };
 
 pub(in crate::handler) use self::{
@@ -45,6 +45,7 @@ use crate::{
     handler::shared::{Broker, errors::code_of_group_refusal},
     wire::{
         ErrorCode,
+        mirror::COPYING_CLIENT_SUFFIX,
         typed::{Bytes, StrBytes, Uuid, topic_id},
     },
 };
@@ -54,6 +55,28 @@ pub(in crate::handler) const TOPIC_IDS_SINCE: i16 = 10;
 
 /// How often [`ask_when_ready`] tries.
 const READY_POLL: Duration = Duration::from_millis(10);
+
+/// The kind of client that changes the offsets of a group.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::handler) enum OffsetWriter {
+    Ordinary,
+    /// `millrace mirror run`. It may have been suspended during a cut-over.
+    Mirror,
+}
+
+impl OffsetWriter {
+    pub(in crate::handler) fn of(client_id: Option<&str>) -> Self {
+        let is_mirror = client_id.is_some_and(|it| it.ends_with(COPYING_CLIENT_SUFFIX));
+        if is_mirror { Self::Mirror } else { Self::Ordinary }
+    }
+
+    /// Refuses the mirror unless the topic is being copied.
+    fn check(self, image: &Image, topic: TopicId) -> Result<(), ErrorCode> {
+        let is_allowed =
+            self == Self::Ordinary || image.mirror_state(topic) == MirrorState::Copying;
+        is_allowed.then_some(()).ok_or(ErrorCode::PolicyViolation)
+    }
+}
 
 /// Asks the coordinator of the group that `call` names.
 async fn ask(broker: &Broker, call: Call) -> Outcome {

@@ -6,9 +6,9 @@ use millrace_engine::group::call::{
     Call, CommitOffsets, Committed, DeleteOffsets, GroupResponse, Refusal,
 };
 
-use super::{Broker, ask, caller, code_of, code_of_group_refusal, name_of, topic_of};
+use super::{Broker, OffsetWriter, ask, caller, code_of, code_of_group_refusal, name_of, topic_of};
 use crate::{
-    handler::shared::{Peer, filled},
+    handler::shared::filled,
     wire::{
         ErrorCode,
         typed::{
@@ -36,14 +36,14 @@ const BY_NAME: i16 = 0;
 
 pub(in crate::handler) async fn offset_commit(
     broker: &Broker,
-    _peer: &Peer,
+    writer: OffsetWriter,
     version: i16,
     request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
     let image = broker.image();
     let known = |topic: &OffsetCommitRequestTopic, partition: i32| {
         let topic = topic_of(&image, version, &topic.name, topic.topic_id)?;
-        name_of(topic, partition)
+        writer.check(&image, topic.id).and_then(|()| name_of(topic, partition))
     };
     let no_text: Arc<str> = "".into();
     let offsets: Vec<Committed> = request
@@ -122,13 +122,14 @@ async fn commit(broker: &Broker, version: i16, offsets: CommitOffsets) -> Vec<Er
 
 pub(in crate::handler) async fn offset_delete(
     broker: &Broker,
-    _peer: &Peer,
+    writer: OffsetWriter,
     _version: i16,
     request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
     let image = broker.image();
     let known = |topic: &OffsetDeleteRequestTopic, partition: i32| {
-        name_of(topic_of(&image, BY_NAME, &topic.name, Uuid::default())?, partition)
+        let topic = topic_of(&image, BY_NAME, &topic.name, Uuid::default())?;
+        writer.check(&image, topic.id).and_then(|()| name_of(topic, partition))
     };
     let named = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(move |partition| (topic, partition.partition_index))

@@ -15,7 +15,7 @@ use millrace_engine::{
 };
 
 use super::{
-    Broker,
+    Broker, OffsetWriter,
     gather::{Weighed, gather},
     share::{Failed, ask_share, failed, gathered},
 };
@@ -179,7 +179,7 @@ fn described(
 
 pub(in crate::handler) async fn alter_share_group_offsets(
     broker: &Broker,
-    _peer: &Peer,
+    writer: OffsetWriter,
     _version: i16,
     request: AlterShareGroupOffsetsRequest,
 ) -> AlterShareGroupOffsetsResponse {
@@ -203,6 +203,10 @@ pub(in crate::handler) async fn alter_share_group_offsets(
     let (topics, mut response) = (topics.collect(), AlterShareGroupOffsetsResponse::default());
     let epochs = reset.starts.iter().filter_map(|(id, _)| Some((*id, own_epoch(&image, *id)?)));
     reset.leader_epochs.extend(epochs);
+    if let Err(code) = reset.starts.iter().try_for_each(|it| writer.check(&image, it.0.topic)) {
+        response.error_code = code.code();
+        return response;
+    }
     match ask_share(broker, &request.group_id, reset).await {
         Ok(()) => response.responses = topics,
         Err(refusal) => (response.error_code, response.error_message) = failed(&refusal),
@@ -212,7 +216,7 @@ pub(in crate::handler) async fn alter_share_group_offsets(
 
 pub(in crate::handler) async fn delete_share_group_offsets(
     broker: &Broker,
-    _peer: &Peer,
+    writer: OffsetWriter,
     _version: i16,
     request: DeleteShareGroupOffsetsRequest,
 ) -> DeleteShareGroupOffsetsResponse {
@@ -220,6 +224,10 @@ pub(in crate::handler) async fn delete_share_group_offsets(
     let topics = request.topics.iter().map(|it| id_of(&image, &it.topic_name)).collect();
     let delete = filled!(DeleteOffsets { group: request.group_id.to_string(), topics: topics });
     let mut response = DeleteShareGroupOffsetsResponse::default();
+    if let Err(code) = delete.topics.iter().try_for_each(|it| writer.check(&image, *it)) {
+        response.error_code = code.code();
+        return response;
+    }
     let deleted = match ask_share(broker, &request.group_id, delete).await {
         Ok(deleted) => deleted,
         Err(refusal) => {
