@@ -430,13 +430,18 @@ impl Coordinator {
     /// Deletes the share-partitions of the topics that `is_gone` names.
     pub(crate) fn forget_share_topics(&mut self, is_gone: impl Fn(TopicId) -> bool) -> Actions {
         let mut out = Actions::default();
+        self.for_each_share(|it| drop(it.states.remove_topics(&is_gone, &mut out.records)));
+        out
+    }
+
+    /// Lets `change` alter the share-partitions of each share group.
+    pub(super) fn for_each_share(&mut self, mut change: impl FnMut(&mut share::Group)) {
         for entry in self.groups.values_mut() {
             if let Group::Share(share) = &mut entry.group {
-                share.states.remove_topics(&is_gone, &mut out.records);
+                change(share);
                 entry.count_offsets(&self.memory);
             }
         }
-        out
     }
 
     /// When [`Coordinator::wake`] has something to do, in monotonic ms; `None` for never.

@@ -13,14 +13,17 @@ use super::{
     entry::Group,
     request::GroupRequest,
     share::{
-        self, Opened, StateError,
+        self, Opening, StateError,
         call::{
             DeleteOffsets, Describe, DescribeOffsets, Described, Heartbeat, Open, Position,
-            ResetOffsets, Save,
+            ResetOffsets, Save, Truncate,
         },
     },
 };
-use crate::{coordination::Now, types::TopicId};
+use crate::{
+    coordination::Now,
+    types::{TopicId, TopicPartition},
+};
 
 type Served<R> = Result<<R as GroupRequest>::Response, Refusal>;
 
@@ -99,7 +102,7 @@ impl GroupRequest for DeleteOffsets {
 }
 
 impl GroupRequest for Open {
-    type Response = Result<Opened, StateError>;
+    type Response = Result<Opening, StateError>;
 
     fn serve(self, coordinator: &mut Coordinator, now: Now, out: &mut Actions) -> Served<Self> {
         let opened = coordinator.with_share(&self.group, false, now, out, |share, context| {
@@ -117,5 +120,17 @@ impl GroupRequest for Save {
         let saved = coordinator
             .with_share(&id, false, now, out, |share, context| share.states.save(self, context));
         Ok(saved.unwrap_or(Err(StateError::Fenced)))
+    }
+}
+
+impl GroupRequest for Truncate {
+    type Response = BTreeSet<TopicPartition>;
+
+    fn serve(self, coordinator: &mut Coordinator, _: Now, out: &mut Actions) -> Served<Self> {
+        let mut truncated = BTreeSet::new();
+        coordinator.for_each_share(|it| {
+            truncated.extend(it.states.truncate(&self.0, &mut out.records));
+        });
+        Ok(truncated)
     }
 }

@@ -21,6 +21,9 @@ pub(crate) const SHARE_EPOCHS_SENT: usize = 1_000;
 /// Those of them that are stored with every snapshot.
 pub(crate) const SHARE_EPOCHS_STORED: usize = 4;
 
+/// How long a single node waits for its coordinators to learn a log's end, before that log serves.
+pub(crate) const SHARE_TRUNCATION_WAIT: Duration = Duration::from_secs(30);
+
 /// A share fetch may take the memory that is left for downloaded records, divided by this.
 pub(crate) const SHARE_DOWNLOAD_DIVISOR: usize = 8;
 

@@ -61,6 +61,7 @@ pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
     env.spawn(list_partitions(shard.clone(), listed.clone()));
     race(until_online(&shard, &plan), shard.stopped()).await;
     if shard.id().0 == 0 {
+        race(Box::pin(shard.forget_lost_share_offsets()), shard.stopped()).await;
         start_accepting(&broker, &plan);
     }
     serve(&broker, &connections, AddressLimit::new(plan.address_counts.clone())).await;

@@ -1,7 +1,13 @@
 //! No job is skipped when a topic gains partitions, or when a log loses its end.
 
+use std::fs;
+
 use millrace_net::client::{admin::Election, group::Committed};
-use millrace_tests::mount::{Mount, may_mount_with};
+use millrace_tests::{
+    broker::fresh_folder,
+    kernel::Signal,
+    mount::{Mount, may_mount_with},
+};
 
 use super::*;
 
@@ -68,4 +74,102 @@ fn a_power_cut_takes_no_finished_offset_from_a_topic_without_fsync() {
     broker.restart();
     append(at, &[50]);
     assert_eq!(Consumer::new(at).poll(), [(110..160, 1)]);
+}
+
+/// Takes and accepts exactly these jobs, in one session.
+#[track_caller]
+fn finish(broker: SocketAddr, group: &str, jobs: std::ops::Range<i64>) {
+    let (mut consumer, mut next) = (Consumer::new(broker), jobs.start);
+    consumer.request.group_id = Some(group.into());
+    while next < jobs.end {
+        for (offsets, count) in consumer.take() {
+            assert_eq!((offsets.start, count), (next, 1), "{group}");
+            next = offsets.end;
+            consumer.acknowledge(offsets, &[ACCEPT]);
+        }
+    }
+    assert_eq!(next, jobs.end, "{group}");
+}
+
+fn reset(coordinator: SocketAddr, group: &str, start: i64) {
+    let starts = [((TOPIC.into(), 0), Committed::at(start))].into();
+    assert_eq!(admin(coordinator).alter_share_offsets(group, &starts), Ok([].into()));
+}
+
+#[test]
+fn a_single_node_delivers_the_jobs_that_follow_each_kind_of_loss() {
+    for (loss, end) in [("none", 110), ("old copy", 10), ("files", 0), ("directory", 0)] {
+        let (mut broker, at) = start(&[]);
+        let log = broker.data_dir().join("jobs-0");
+        let copy = broker.data_dir().with_file_name("copy");
+        append(at, &[10]);
+        broker.stop(Signal::Terminate);
+        let copied = std::process::Command::new("cp").arg("-a").args([&log, &copy]).status();
+        assert!(copied.expect("cp runs").success());
+        broker.restart();
+        append(at, &[100]);
+        finish(at, GROUP, 0..110);
+        reset(at, "only-reset", 110);
+        broker.stop(Signal::Terminate);
+        let files = fs::read_dir(&log).expect("a partition").map(|it| it.expect("a file").path());
+        let lost = match loss {
+            "old copy" => fs::remove_dir_all(&log).and_then(|()| fs::rename(&copy, &log)),
+            "files" => {
+                files.filter(|it| !it.ends_with("partition.metadata")).try_for_each(fs::remove_file)
+            }
+            "directory" => fs::remove_dir_all(&log),
+            _ => Ok(()),
+        };
+        lost.expect("our own files");
+        broker.restart_with(&[("millrace.forgotten.files", "jobs-0")]);
+        assert_eq!(append_records(at, &[("key", "new"); 150]), end, "{loss}");
+        // The log no longer shows that it was ever shorter.
+        broker.kill();
+        broker.restart();
+        [GROUP, "only-reset"].into_iter().for_each(|it| finish(at, it, end..end + 150));
+    }
+}
+
+#[test]
+fn a_single_node_that_starts_a_log_from_the_bucket_delivers_only_the_new_jobs() {
+    let bucket = fresh_folder("bucket");
+    let (mut broker, at) = start_tiered(bucket.path(), &[]);
+    append_large(at, 3);
+    wait_for_bucket(at, 2);
+    append(at, &[100]);
+    finish(at, GROUP, 0..103);
+    // A clean shutdown would upload the last segment.
+    broker.kill();
+    fs::remove_dir_all(broker.data_dir().join("jobs-0")).expect("our own files");
+    broker.restart();
+    let jobs = batch((-1, -1), &[("key", "new"); 150]);
+    let end = eventually("the log serves", || produce(at, TOPIC, (-1, 600_000), &jobs).ok());
+    assert_eq!(end, 2, "the last segment was never uploaded");
+    finish(at, GROUP, 2..152);
+}
+
+#[test]
+fn a_divergence_is_found_in_the_bucket_and_a_clean_election_repeats_no_job() {
+    let bucket = fresh_folder("bucket");
+    let settings = bucket_settings(bucket.path());
+    let settings = settings.each_ref().map(|it| (it.0, it.1.as_str()));
+    let mut cluster = start_cluster_with(&settings, &[3, 2], &[1], &[]);
+    let [coordinator, old, new] = [1, 2, 3].map(|it| cluster.node(it).address());
+    configure(coordinator, (TOPIC_RESOURCE, TOPIC), &TIERED);
+    cluster.append(TOPIC, &[("key", "on both"); 10]);
+    reset(coordinator, "idle", 0);
+    finish(new, "idle", 0..10);
+    cluster.node(3).kill();
+    cluster.wait_for_isr(TOPIC, &[2]);
+    cluster.append(TOPIC, &[("key", "lost"); 100]);
+    finish(old, GROUP, 0..110);
+    cluster.wait_for_brokers();
+    cluster.node(2).kill();
+    cluster.node(3).start();
+    cluster.wait_for(TOPIC, "nobody leads", |it| it.leader == -1);
+    assert_eq!(cluster.elect(Election::Unclean, TOPIC), ErrorCode::None);
+    assert_eq!(cluster.append(TOPIC, &[("key", "new"); 150]), 10);
+    append_large(new, 2);
+    wait_for_bucket(new, 161);
+    [GROUP, "idle"].into_iter().for_each(|it| finish(new, it, 10..162));
 }

@@ -154,3 +154,28 @@ fn a_kill_between_a_letter_on_another_node_and_the_last_save_repeats_the_letter(
     assert_eq!(Consumer::new(leader).take(), [(1..2, 1)]);
     assert!(letters(leader, 2).iter().all(|it| *it == letter("key:bad", 0, 1, REJECTED)));
 }
+
+#[test]
+fn offsets_that_compaction_has_removed_from_a_batch_get_no_letter() {
+    let options = Options::default().with("log.cleaner.backoff.ms", "50");
+    let (_broker, at) = start_with(options, 1, &[NAMED, ("share.delivery.count.limit", "2")]);
+    connect(at).create_topic_with(LETTERS, 1, &[OPT_IN]).expect("a topic");
+    configure(at, (TOPIC_RESOURCE, TOPIC), &[("segment.bytes", "1048576")]);
+    append_records(at, &[("a", "1"), ("b", "1"), ("b", "2"), ("b", "3"), ("key", "replaced")]);
+    append_large(at, 2);
+    configure(at, (TOPIC_RESOURCE, TOPIC), &[("cleanup.policy", "compact")]);
+    eventually("the batch is compacted", || {
+        let bytes = connect(at).fetch(TOPIC, 0, 0).expect("records");
+        (batches(&bytes).next()?.0.record_count == 2).then_some(())
+    });
+    let mut consumer = Consumer::new(at);
+    consumer.request.max_records = 1;
+    for count in [1, 2] {
+        assert_eq!(consumer.poll(), [(0..5, count)]);
+        consumer.acknowledge(0..5, &[RELEASE]);
+    }
+    eventually("they are finished", || {
+        progress(at).offsets().values().all(|it| it.offset == 5).then_some(())
+    });
+    assert_eq!(letters(at, 2), [0, 3].map(|offset| letter("null:null", offset, 2, EXHAUSTED)));
+}

@@ -9,10 +9,10 @@ mod responses;
 mod rules;
 mod sessions;
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, path::Path, time::Duration};
 
 use millrace_net::client::{
-    admin::{Admin, GroupKind, GroupProgress},
+    admin::{Admin, GroupKind, GroupProgress, OffsetSpec},
     config::ClientConfig,
 };
 use millrace_net::wire::{
@@ -50,6 +50,14 @@ const GROUP_RESOURCE: i8 = 32;
 
 const EARLIEST: (&str, &str) = ("share.auto.offset.reset", "earliest");
 
+/// A topic whose sealed segments are only in the bucket.
+const TIERED: [(&str, &str); 4] = [
+    ("remote.storage.enable", "true"),
+    ("segment.bytes", "1048576"),
+    ("local.retention.bytes", "1"),
+    ("file.delete.delay.ms", "0"),
+];
+
 /// How long a test watches for something that must not happen.
 const QUIET: Duration = Duration::from_millis(200);
 
@@ -79,14 +87,49 @@ fn start_with(options: Options, partitions: i32, group: &[(&str, &str)]) -> (Bro
 
 /// Three nodes, on which the topic and the coordinator's log have these replicas.
 fn start_cluster(topic: &[i32], coordinator: &[i32], group: &[(&str, &str)]) -> Cluster {
+    start_cluster_with(&[], topic, coordinator, group)
+}
+
+fn start_cluster_with(
+    settings: &[(&str, &str)],
+    topic: &[i32],
+    coordinator: &[i32],
+    group: &[(&str, &str)],
+) -> Cluster {
     let replicas = [("offsets.topic.replication.factor", "1")];
-    let mut cluster = Cluster::start_steady(&[&SETTINGS[..], &replicas].concat());
+    let mut cluster = Cluster::start_steady(&[&SETTINGS[..], &replicas, settings].concat());
     configure_group(cluster.node(1).address(), &[&[EARLIEST], group].concat());
     cluster.create_topic("__consumer_offsets", &[coordinator], &[("cleanup.policy", "compact")]);
     create_group(cluster.node(coordinator[0]).address());
     // A node that knows this topic also knows the settings and the protocol level.
     cluster.create_topic(TOPIC, &[topic], &[]);
     cluster
+}
+
+/// The settings of a node whose bucket is in `folder`.
+fn bucket_settings(folder: &Path) -> [(&'static str, String); 3] {
+    let url = format!("file://{}/objects", folder.display());
+    [
+        ("millrace.tier.url", url),
+        ("log.retention.check.interval.ms", "100".to_owned()),
+        ("millrace.tier.upload.ms", "3600000".to_owned()),
+    ]
+}
+
+fn start_tiered(folder: &Path, group: &[(&str, &str)]) -> (Broker, SocketAddr) {
+    let settings = bucket_settings(folder);
+    let options = settings.iter().fold(Options::default(), |all, it| all.with(it.0, &it.1));
+    let (broker, at) = start_with(options, 1, group);
+    configure(at, (TOPIC_RESOURCE, TOPIC), &TIERED);
+    (broker, at)
+}
+
+/// Waits until only the bucket has the records of partition 0 before `end`.
+fn wait_for_bucket(broker: SocketAddr, end: i64) {
+    const EARLIEST_LOCAL: OffsetSpec = OffsetSpec::Timestamp(-4);
+    eventually("local retention deletes the jobs", || {
+        admin(broker).list_offset(TOPIC, 0, EARLIEST_LOCAL).ok().filter(|it| it.offset >= end)
+    });
 }
 
 fn connect(broker: SocketAddr) -> Connection {
@@ -150,4 +193,9 @@ fn append(broker: SocketAddr, lengths: &[usize]) {
     for length in lengths {
         append_records(broker, &vec![("key", "value"); *length]);
     }
+}
+
+/// Appends so many batches of one record of 600 kB to partition 0.
+fn append_large(broker: SocketAddr, count: usize) {
+    (0..count).for_each(|_| _ = append_records(broker, &[("key", &"v".repeat(600_000))]));
 }

@@ -6,7 +6,6 @@ use std::{
     time::Instant,
 };
 
-use millrace_net::client::admin::OffsetSpec;
 use millrace_tests::{broker::fresh_folder, speed::TIMEOUT};
 
 use super::*;
@@ -37,27 +36,38 @@ fn a_lock_that_expires_before_its_response_is_sent_uses_no_attempt() {
 }
 
 #[test]
+fn a_response_takes_only_its_share_of_the_records_that_are_downloaded() {
+    const JOBS: i64 = 32;
+    let bucket = fresh_folder("bucket");
+    let (_broker, at) = start_tiered(bucket.path(), &[]);
+    append_large(at, 34);
+    wait_for_bucket(at, JOBS);
+    // These downloads stay in memory, so only the budget ends a response.
+    for offset in 0..JOBS {
+        eventually("it is downloaded", || {
+            connect(at).fetch(TOPIC, 0, offset).ok().filter(|it| !it.is_empty())
+        });
+    }
+    let (mut worker, mut next) = (Consumer::new(at), 0);
+    worker.request.max_bytes = 50 << 20;
+    while next < JOBS {
+        let [(offsets, 1)] = &worker.take()[..] else { panic!("each job comes once") };
+        // An eighth of 64 MiB is 14 jobs, and the last read may exceed it.
+        assert!(offsets.start == next && offsets.end.min(JOBS) - next <= 15, "{offsets:?}");
+        next = offsets.end;
+    }
+}
+
+#[test]
 #[ignore = "long: 24 slow workers read 600 MB from a bucket"]
 fn workers_that_read_from_the_bucket_keep_their_connections_and_get_each_job_once() {
     const JOBS: i64 = 2_000;
-    const EARLIEST_LOCAL: OffsetSpec = OffsetSpec::Timestamp(-4);
     let bucket = fresh_folder("bucket");
-    let options = Options::default()
-        .with("millrace.tier.url", &format!("file://{}/objects", bucket.path().display()))
-        .with("log.retention.check.interval.ms", "100");
-    let (_broker, at) = start_with(options, 1, &[("share.delivery.count.limit", "2")]);
-    let tiered = [
-        ("remote.storage.enable", "true"),
-        ("segment.bytes", "16777216"),
-        ("local.retention.bytes", "1"),
-        ("file.delete.delay.ms", "0"),
-    ];
-    configure(at, (TOPIC_RESOURCE, TOPIC), &tiered);
+    let (_broker, at) = start_tiered(bucket.path(), &[("share.delivery.count.limit", "2")]);
+    configure(at, (TOPIC_RESOURCE, TOPIC), &[("segment.bytes", "16777216")]);
     let job = batch((-1, -1), &[("key", &"v".repeat(300_000))]);
     (0..JOBS).for_each(|_| _ = produce(at, TOPIC, (-1, 600_000), &job).expect("it is stored"));
-    eventually("only the bucket has most jobs", || {
-        admin(at).list_offset(TOPIC, 0, EARLIEST_LOCAL).ok().filter(|it| it.offset > JOBS - 200)
-    });
+    wait_for_bucket(at, JOBS - 199);
     let (accepted, start) = (AtomicI64::new(0), Instant::now());
     let work = || {
         let mut worker = Consumer::new(at);

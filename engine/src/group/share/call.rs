@@ -1,8 +1,11 @@
 //! The requests to a share group's coordinator, and their responses.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use super::{EpochStarts, Snapshot, Token};
+use super::{History, Snapshot, Token};
 use crate::{
     group::{assignor::Assignment, state::State},
     types::{LeaderEpoch, Offset, TopicId, TopicPartition},
@@ -150,8 +153,16 @@ pub(crate) struct Open {
     /// The new token, which is not 0.
     pub(crate) token: Token,
     /// `None` from release 0.3.0, and while a mirror copies the partition.
-    pub(crate) epochs: Option<EpochStarts>,
+    pub(crate) history: Option<History>,
 }
+
+/// The ends that logs had before they took any new record.
+pub(crate) type LogEnds = Arc<BTreeMap<TopicPartition, Offset>>;
+
+/// Makes all share groups of a coordinator forget the offsets from these ends on. The response has
+/// the partitions in which a group had such offsets.
+#[derive(Clone, Debug)]
+pub(crate) struct Truncate(pub(crate) Vec<LogEnds>);
 
 /// A partition's leader replaces the state of a share-partition.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -20,7 +20,10 @@ use self::{
     states::States,
     subscriptions::Subscriptions,
 };
-pub(crate) use self::{epochs::EpochStarts, snapshot::*};
+pub(crate) use self::{
+    epochs::{EpochCheck, EpochStarts, History},
+    snapshot::*,
+};
 use super::{
     assignor::Assignment,
     call::{

@@ -41,8 +41,8 @@ pub(in crate::group) struct StoredState {
     /// The number of the last Save with this token.
     pub(super) number: u64,
     pub(super) snapshot: Option<Snapshot>,
-    /// The epochs of that leader's log, of which a reset knows none. `None` if the snapshot may
-    /// describe records of later epochs than `leader_epoch`.
+    /// The epochs of that leader's log, of which a reset knows none. `None` if release 0.3.0 has
+    /// stored it, or a mirror was copying the partition.
     pub(super) epochs: Option<EpochStarts>,
 }
 

@@ -1,5 +1,6 @@
 //! The durable state of a share-partition, which is one group's view of one partition.
 
+use super::EpochCheck;
 use crate::{
     coordination::record::{Reader, RecordError, Writer},
     limits::SHARE_SNAPSHOT_RUNS_MAX,
@@ -42,6 +43,14 @@ pub(crate) struct Token(pub(crate) u64);
 
 /// The response to Open.
 #[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Opening {
+    Done(Opened),
+    /// Nothing has changed. The leader repeats its request with the result of this check.
+    Check(EpochCheck),
+}
+
+/// A share-partition that a leader has taken over.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Opened {
     pub(crate) token: Token,
     /// `None` until the first start offset has been saved.
@@ -80,6 +89,13 @@ impl Snapshot {
             from = to;
         }
         lag
+    }
+
+    /// No record from this offset on has been delivered or finished.
+    pub(super) fn end(&self) -> Offset {
+        Offset(
+            self.runs.iter().fold(self.start.0, |end, it| end.saturating_add_unsigned(it.length)),
+        )
     }
 
     /// Forgets all offsets from `end` on. Returns whether there were any.

@@ -9,8 +9,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    EpochStarts, Opened, Snapshot, StateError,
-    call::{Open, Position, ResetOffsets, Save},
+    EpochCheck, EpochStarts, History, Opened, Opening, Snapshot, StateError,
+    call::{LogEnds, Open, Position, ResetOffsets, Save},
+    epochs::Origin,
     record::{StoredState, state_record},
 };
 use crate::{
@@ -98,7 +99,7 @@ impl States {
         &mut self,
         open: &Open,
         context: &mut Context<'_>,
-    ) -> Result<Opened, StateError> {
+    ) -> Result<Opening, StateError> {
         let Open { partition, leader_epoch, token, .. } = *open;
         // State for an unknown topic would never be deleted. The metadata may only be late.
         context.view.by_id(partition.topic).ok_or(StateError::Unavailable)?;
@@ -106,7 +107,10 @@ impl States {
             Some(old) if leader_epoch < old.leader_epoch => {
                 return Err(StateError::Fenced);
             }
-            Some(old) => remaining(old, open.epochs.as_ref()),
+            Some(old) => match remaining(old, open.history.as_ref()) {
+                Ok(snapshot) => snapshot,
+                Err(check) => return Ok(Opening::Check(check)),
+            },
             None if !context.memory.of_offsets().has_capacity(0, self.bytes_of(1)) => {
                 return Err(StateError::Full);
             }
@@ -117,10 +121,28 @@ impl States {
             }
         };
         let opened = Opened { token, snapshot: snapshot.clone() };
-        let epochs = open.epochs.as_ref().map(EpochStarts::latest);
+        let epochs = open.history.as_ref().map(|it| it.epochs.latest());
         let state = StoredState { leader_epoch, token: Some(token), number: 0, snapshot, epochs };
         self.write(partition, Some(state), &mut context.out.records);
-        Ok(opened)
+        Ok(Opening::Done(opened))
+    }
+
+    /// Forgets the offsets from `ends` on, and returns the partitions that had any.
+    pub(in crate::group) fn truncate(
+        &mut self,
+        ends: &[LogEnds],
+        records: &mut Vec<Record>,
+    ) -> Vec<TopicPartition> {
+        let truncated = self.by_partition.iter().filter_map(|(id, state)| {
+            let (end, mut state) = (*ends.iter().filter_map(|it| it.get(id)).min()?, state.clone());
+            state.snapshot.as_mut()?.cut_at(end).then_some((*id, state))
+        });
+        let mut partitions = Vec::new();
+        for (id, state) in Vec::from_iter(truncated) {
+            self.write(id, Some(state), records);
+            partitions.push(id);
+        }
+        partitions
     }
 
     /// At the memory limit, a snapshot that is small or does not grow is still saved.
@@ -222,15 +244,20 @@ impl States {
     }
 }
 
-/// The part of a snapshot that still describes the records of a log with these epochs.
-fn remaining(state: &StoredState, epochs: Option<&EpochStarts>) -> Option<Snapshot> {
-    let mut snapshot = state.snapshot.clone()?;
-    if let Some((now, before)) = epochs.zip(state.epochs.as_ref())
-        && let Some(end) = now.divergence(state.leader_epoch, before)
-    {
-        snapshot.cut_at(end);
+/// The part of a snapshot that still describes the records of a log with this history.
+fn remaining(
+    state: &StoredState,
+    history: Option<&History>,
+) -> Result<Option<Snapshot>, EpochCheck> {
+    let mut remaining = state.snapshot.clone();
+    if let Some((snapshot, history)) = remaining.as_mut().zip(history) {
+        let (leader_epoch, epochs) = (state.leader_epoch, state.epochs.as_ref());
+        let origin = Origin { leader_epoch, epochs, is_reset: state.token.is_none() };
+        if let Some(end) = history.lost_from(&origin, snapshot.end())? {
+            snapshot.cut_at(end);
+        }
     }
-    Some(snapshot)
+    Ok(remaining)
 }
 
 fn runs_bytes(state: &StoredState) -> usize {

@@ -9,8 +9,9 @@ use crate::{
         Actions, Coordinator, GroupRequest, Memory,
         call::{Call, Refusal},
         share::{
-            EpochStarts, RecordState, Run, Snapshot, StateError, Token,
-            call::{Describe, Heartbeat, Open, ResetOffsets, Save},
+            EpochCheck, EpochStarts, History, Opening, RecordState, Run, Snapshot, StateError,
+            Token,
+            call::{Describe, Heartbeat, Open, ResetOffsets, Save, Truncate},
         },
     },
     types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition},
@@ -26,6 +27,14 @@ fn snapshot(start: i64) -> Snapshot {
         [(2, RecordState::Available), (3, RecordState::Finished), (1, RecordState::Rejected)];
     let runs = runs.map(|(length, state)| Run { length, state, deliveries: 1 });
     Snapshot { start: Offset(start), runs: runs.into() }
+}
+
+fn history(starts: &[(i32, i64)], unclean_epoch: Option<i32>) -> History {
+    History {
+        epochs: EpochStarts(starts.iter().map(|it| (LeaderEpoch(it.0), Offset(it.1))).collect()),
+        unclean_epoch: unclean_epoch.map(LeaderEpoch),
+        unchanged_until: Some(History::UNCHANGED),
+    }
 }
 
 impl Rig {
@@ -54,8 +63,22 @@ impl Rig {
 
     fn open(&mut self, index: i32, epoch: i32, token: u64) -> Result<Option<Snapshot>, StateError> {
         let (partition, leader_epoch, token) = (partition(index), LeaderEpoch(epoch), Token(token));
-        let open = Open { group: "g".into(), partition, leader_epoch, token, epochs: None };
-        self.serve_share(open).expect("served").map(|opened| opened.snapshot)
+        let open = Open { group: "g".into(), partition, leader_epoch, token, history: None };
+        self.serve_share(open).expect("served").map(|opening| match opening {
+            Opening::Done(opened) => opened.snapshot,
+            Opening::Check(_) => panic!("release 0.3.0 cannot check epochs"),
+        })
+    }
+
+    /// Opens partition 0 with the token 1, and returns its start offset.
+    fn open_with(&mut self, history: History) -> Result<i64, EpochCheck> {
+        let leader_epoch = history.epochs.0.last().expect("its own").0;
+        let (group, partition, token) = ("g".into(), partition(0), Token(1));
+        let open = Open { group, partition, leader_epoch, token, history: Some(history) };
+        match self.serve_share(open).expect("served").expect("opened") {
+            Opening::Done(opened) => Ok(opened.snapshot.expect("a snapshot").start.0),
+            Opening::Check(check) => Err(check),
+        }
     }
 
     fn save(&mut self, token: u64, number: u64, start: i64) -> Result<(), StateError> {
@@ -107,14 +130,7 @@ fn only_a_partition_that_was_added_later_starts_at_0() {
 
 #[test]
 fn lost_offsets_are_forgotten_even_if_the_new_leader_saves_nothing() {
-    let open = |rig: &mut Rig, starts: &[(i32, i64)]| {
-        let epochs =
-            EpochStarts(starts.iter().map(|it| (LeaderEpoch(it.0), Offset(it.1))).collect());
-        let (leader_epoch, epochs) = (epochs.0.last().expect("its own").0, Some(epochs));
-        let (group, partition, token) = ("g".into(), partition(0), Token(1));
-        let opened = rig.serve_share(Open { group, partition, leader_epoch, token, epochs });
-        opened.expect("served").expect("opened").snapshot.map(|it| it.start.0)
-    };
+    let open = |rig: &mut Rig, starts: &[(i32, i64)]| rig.open_with(history(starts, None)).ok();
     let mut rig = Rig::sharing(1);
     rig.reset_share(50);
     assert_eq!(open(&mut rig, &[(0, 0), (1, 5)]), Some(50), "the reset has named no epoch");
@@ -123,6 +139,57 @@ fn lost_offsets_are_forgotten_even_if_the_new_leader_saves_nothing() {
         rig.restart();
         assert_eq!(open(&mut rig, &[(0, 0), (1, 5), (2, 10)]), Some(10));
     }
+}
+
+#[test]
+fn the_state_of_release_0_3_0_loses_only_what_the_log_may_have_lost() {
+    let start_after = |is_reset: bool, starts: &[(i32, i64)], unclean_epoch| {
+        let mut rig = Rig::sharing(1);
+        rig.reset_share(0);
+        // An Open without a history stores the same bytes as that release.
+        assert!(rig.open(0, 1, 7).is_ok() && rig.save(7, 1, 110).is_ok());
+        if is_reset {
+            rig.reset_share(110);
+        }
+        rig.restart();
+        rig.open_with(history(starts, unclean_epoch)).expect("nothing is to be checked")
+    };
+    let truncated = [(0, 0), (1, 5), (2, 10)];
+    assert_eq!(start_after(false, &[(0, 0), (1, 5), (2, 200)], None), 110, "an upgrade");
+    assert_eq!(start_after(false, &[(0, 0), (4, 200)], Some(1)), 110, "the topic was idle");
+    assert_eq!(start_after(false, &truncated, None), 10, "the only replica has lost its end");
+    assert_eq!(start_after(false, &truncated, Some(2)), 10);
+    assert_eq!(start_after(false, &[(0, 0), (2, 200)], Some(2)), 0, "any record may be another");
+    assert_eq!(start_after(true, &truncated, None), 110, "the reset may be from epoch 2");
+    assert_eq!(start_after(true, &truncated, Some(2)), 10);
+}
+
+#[test]
+fn a_snapshot_that_is_older_than_the_local_log_is_opened_only_after_a_check() {
+    for (until, start) in [(History::UNCHANGED, 110), (Offset(10), 10)] {
+        let (mut rig, first) = (Rig::sharing(1), history(&[(0, 0)], None));
+        rig.reset_share(0);
+        assert_eq!((rig.open_with(first.clone()), rig.save(1, 1, 110)), (Ok(0), Ok(())));
+        let later = |unchanged_until| History { unchanged_until, ..history(&[(1, 500)], None) };
+        let (check, written) =
+            (EpochCheck { end: Offset(116), epochs: first.epochs }, rig.log.len());
+        assert_eq!((rig.open_with(later(None)), rig.log.len()), (Err(check), written));
+        assert_eq!(rig.open_with(later(Some(until))), Ok(start));
+        assert_eq!(rig.open_with(later(None)), Ok(start), "one check is enough");
+    }
+}
+
+#[test]
+fn a_truncation_is_durable_and_writes_nothing_for_a_log_that_is_whole() {
+    let mut rig = Rig::sharing(1);
+    rig.reset_share(0);
+    assert!(rig.open(0, 0, 1).is_ok() && rig.save(1, 1, 110).is_ok());
+    let truncate = |end| Truncate(vec![BTreeMap::from([(partition(0), Offset(end))]).into()]);
+    let written = rig.log.len();
+    assert_eq!((rig.serve_share(truncate(116)), rig.log.len()), (Ok([].into()), written));
+    assert_eq!(rig.serve_share(truncate(10)), Ok([partition(0)].into()));
+    rig.restart();
+    assert_eq!(rig.open(0, 0, 2), Ok(Some(Snapshot { start: Offset(10), runs: Vec::new() })));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::{
-    io::Env,
+    io::{Env, link::LocalFuture},
     shard::{
         Shard,
         partition::{Partition, remote::shared::Access},
@@ -76,6 +76,10 @@ impl<E: Env> Host<E> for Shard<E> {
 
     fn restart_leader(&self, partition: &Partition<E>, start: Offset) {
         self.restart_from_bucket(partition, start);
+    }
+
+    fn forget_lost_offsets(&self, partition: &Partition<E>) -> LocalFuture<'_, ()> {
+        Box::pin(self.forget_share_offsets_from(partition.id, partition.log().offsets().log_end()))
     }
 
     fn serve(&self, partition: &Rc<Partition<E>>) {

@@ -10,11 +10,12 @@ use super::{
     log_reads::{Found, headers, read},
 };
 use crate::{
+    batch::Header,
     config::ShareSettings,
     io::{Env, buf::Chain},
     limits::{DEAD_LETTER_FAILURES_UNLOGGED, EVENT_TEXT_CHARS, SHARE_RETRY_PAUSE},
     shard::{failure::Failure, routing::Router},
-    share::DeadLetter,
+    share::{Cause, DeadLetter},
     types::{PartitionIndex, TopicPartition},
 };
 
@@ -64,7 +65,6 @@ impl<'a, E: Env> LetterWriter<'a, E> {
         match self.write_batch(due, topic, settings).await {
             Ok(written) => {
                 assert!((1..=due.len()).contains(&written), "each batch makes progress");
-                self.deliveries.statistics().dead_letters += written as u64;
                 (self.failures, self.problem) = (0, None);
                 written
             }
@@ -112,24 +112,32 @@ impl<'a, E: Env> LetterWriter<'a, E> {
             group,
             timestamp_ms: self.deliveries.env().wall_ms(),
             max_bytes: max_batch_bytes(self.deliveries.context().pool(), topic),
+            copies_records: settings.dead_letter_copies_record,
         };
-        let (records, end) = match settings.dead_letter_copies_record {
-            true => self.read_source(due[0].offset).await.ok_or(UNREADABLE)?,
-            false => (Chain::new(), i64::MAX),
+        // Only the source tells which of the exhausted offsets compaction has removed.
+        let is_exhausted = due.iter().any(|it| it.cause == Cause::DeliveryLimit);
+        let found = match template.copies_records || is_exhausted {
+            true => self.read_source(due[0].offset).await,
+            false => None,
         };
+        let without = (!template.copies_records).then(|| (Chain::new(), i64::MAX));
+        let (records, end) = found.or(without).ok_or(UNREADABLE)?;
         let letters = due[..due.partition_point(|it| it.offset < end)].to_vec();
         let build = move || template.build(&letters, &records);
         let (batch, written) = self.deliveries.env().run_long(build).await;
+        let Some(header) = Header::from_prefix(&batch) else { return Ok(written) };
         let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         let partition = PartitionIndex(source.partition.0 % partitions);
         let request = WriteLetters { target: TopicPartition { topic: topic.id, partition }, batch };
         let sent = request.send(self.deliveries.env(), self.router).await;
-        sent.map(|()| written).map_err(|failure| match failure {
+        sent.map_err(|failure| match failure {
             Failure::Invalid => {
                 "the topic refuses them; check its cleanup.policy and max.message.bytes"
             }
             _ => "the topic takes no writes; check its leader, its in-sync replicas and its disk",
-        })
+        })?;
+        self.deliveries.statistics().dead_letters += u64::from(header.record_count.unsigned_abs());
+        Ok(written)
     }
 
     /// The batches from `offset` on, and the later offset up to which they are complete.

@@ -5,10 +5,11 @@ use crate::{
     batch::Header,
     config::{OffsetReset, ShareSettings},
     error::Kind,
-    group::share::EpochStarts,
+    group::share::{EpochCheck, EpochStarts, History},
     io::{Env, buf::Chain},
     limits::{READ_CHUNK_BYTES, SHARE_EPOCHS_SENT},
     log::{AbortedIndex, Read},
+    meta::Image,
     shard::{
         failure::Failure,
         partition::{Partition, remote::reads::RemoteRead},
@@ -58,14 +59,37 @@ pub(super) async fn first_offset<E: Env>(
 }
 
 /// The latest leader epochs of the log. `None` while it takes the epochs of a mirror's source.
-pub(super) fn epoch_starts<E: Env>(partition: &Partition<E>) -> Option<EpochStarts> {
+pub(super) fn history<E: Env>(partition: &Partition<E>, image: &Image) -> Option<History> {
     let (log, own) = (partition.log(), partition.epoch());
     if partition.mirroring.state().awaits_cut_over() || log.latest_epoch() > Some(own) {
         return None;
     }
     let mut starts = log.epoch_starts(SHARE_EPOCHS_SENT);
     starts.extend((log.latest_epoch() < Some(own)).then(|| (own, log.offsets().log_end())));
-    Some(EpochStarts(starts))
+    let is_whole = partition.readable_start() >= starts.first().map(|it| it.1);
+    let state = image.topic_by_id(partition.id.topic)?.partition(partition.id.partition)?;
+    Some(History {
+        epochs: EpochStarts(starts),
+        unclean_epoch: state.unclean_epoch,
+        unchanged_until: is_whole.then_some(History::UNCHANGED),
+    })
+}
+
+/// The first offset that fails `check`, by a binary search. If none fails, it looks at one record.
+pub(super) async fn unchanged_until<E: Env>(
+    partition: &Partition<E>,
+    check: &EpochCheck,
+) -> Result<Offset, Failure> {
+    let (mut low, mut high) = (partition.tier().search().earliest().await?.0, check.end);
+    let mut next = high.plus(-1);
+    while low < high {
+        match partition.tier().search().epoch_at(next).await? {
+            Some(epoch) if !check.matches(next, epoch) => high = next,
+            _ => low = next.plus(1),
+        }
+        next = Offset(low.0.midpoint(high.0));
+    }
+    Ok(if high == check.end { History::UNCHANGED } else { high })
 }
 
 /// Reads one chunk. A share fetch takes few records, so its `max_bytes` would read far too much.

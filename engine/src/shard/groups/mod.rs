@@ -6,6 +6,7 @@
 //! not on this shard, the call is refused and the client looks the coordinator up again.
 
 mod load;
+mod log_ends;
 mod logic;
 mod topics;
 
@@ -25,6 +26,7 @@ use crate::{
         Actions, Coordinator, GroupRequest, Memory, OFFSETS_TOPIC, Rebalance, Settings,
         call::{Call, GroupResponse, Outcome, Refusal},
         check_expression, partition_of,
+        share::call::LogEnds,
     },
     io::Env,
     limits::{
@@ -47,6 +49,8 @@ pub(super) struct Coordinators<E: Env> {
     /// The first metadata of this process.
     first_image: OnceCell<Arc<Image>>,
     drivers: RefCell<BTreeMap<TopicPartition, GroupDriver<E>>>,
+    /// For each coordinator, the log ends at which it has yet to truncate its share-partitions.
+    log_ends: RefCell<BTreeMap<TopicPartition, Vec<LogEnds>>>,
     rebalance_lines: RefCell<RateLimit>,
 }
 
@@ -62,6 +66,7 @@ impl<E: Env> Coordinators<E> {
             memory: Memory::default(),
             first_image: OnceCell::new(),
             drivers: RefCell::default(),
+            log_ends: RefCell::default(),
             rebalance_lines: RateLimit::new("rebalances", EVENT_LINES_MAX, EVENT_LINES_PERIOD)
                 .into(),
         }
@@ -255,6 +260,7 @@ impl<E: Env> Shard<E> {
             let driver = Driver::start(self.clone(), partition, groups);
             let other = self.inner.groups.drivers.borrow_mut().insert(partition, driver);
             assert!(other.is_none(), "a partition has one coordinator");
+            self.apply_earlier_ends(partition);
         }
     }
 

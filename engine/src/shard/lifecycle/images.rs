@@ -351,6 +351,13 @@ impl<E: Env> Shard<E> {
         let name = format!("{}-{}", topic.name, partition.partition.0);
         assert_eq!(self.owner(partition), self.id(), "only its owner opens a partition");
         let log = self.open_log(topic, &name, at).await?;
+        let (start, end) = (log.offsets().log_start(), log.offsets().log_end());
+        // An empty tiered log gets its end from the bucket.
+        let has_its_end = !log.may_have_lost_its_end()
+            && (start < end || self.image().ready_tier(partition).is_none());
+        if has_its_end && self.inner.unopened.holds(partition) && !self.is_starting() {
+            self.forget_share_offsets_from(partition, end).await;
+        }
         let index = usize::try_from(partition.partition.0).unwrap_or(usize::MAX);
         let epoch = topic.partitions.get(index).map(|state| state.leader_epoch).unwrap_or_default();
         let role = if self.inner.replicator.get().is_some() { Role::Idle } else { Role::Alone };

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     group::share::{
-        EpochStarts, Opened, Snapshot, StateError, Token,
+        History, Opening, Snapshot, StateError, Token,
         call::{Open, Save},
     },
     io::{Env, race},
@@ -41,12 +41,12 @@ impl<E: Env> ShareStates<E> {
         group: &str,
         partition: TopicPartition,
         leader_epoch: LeaderEpoch,
-        epochs: Option<EpochStarts>,
-    ) -> Result<Opened, StateError> {
+        history: Option<History>,
+    ) -> Result<Opening, StateError> {
         let target = coordinator_in(&self.context.image(), group).ok_or(StateError::NoGroup)?;
-        let body = Body::Open { group: group.to_owned(), partition, leader_epoch, epochs };
+        let body = Body::Open { group: group.to_owned(), partition, leader_epoch, history };
         match self.send(target, body).await? {
-            StateResponse::Opened(opened) => Ok(opened),
+            StateResponse::Open(opening) => Ok(opening),
             _ => Err(StateError::Unavailable),
         }
     }
@@ -123,11 +123,14 @@ impl<E: Env> Request<E> for StateRequest {
 
     async fn serve(self, shard: Shard<E>) -> StateResponse {
         let served = match self.body {
-            Body::Open { group, partition, leader_epoch, epochs } => {
+            Body::Open { group, partition, leader_epoch, history } => {
+                if shard.truncate_share_states(self.target).await.is_err() {
+                    return StateResponse::Failed(StateError::Unavailable);
+                }
                 let token = Token(shard.env().next_u64().max(1));
-                let open = Open { group, partition, leader_epoch, token, epochs };
+                let open = Open { group, partition, leader_epoch, token, history };
                 let opened = shard.ask_groups_of(self.target, open).await;
-                opened.ok().map(|it| it.map(StateResponse::Opened))
+                opened.ok().map(|it| it.map(StateResponse::Open))
             }
             Body::Save(save) => {
                 let saved = shard.ask_groups_of(self.target, save).await;

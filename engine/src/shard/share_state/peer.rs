@@ -5,13 +5,18 @@
 
 use crate::{
     coordination::record::{Reader, RecordError, Writer},
-    group::share::{EpochStarts, Opened, Snapshot, StateError, Token, call::Save},
+    group::share::{
+        EpochCheck, EpochStarts, History, Opened, Opening, Snapshot, StateError, Token, call::Save,
+    },
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
 const OPEN: i16 = 2;
 const SAVE: i16 = 3;
 const BOUNDS: i16 = 4;
+
+/// The kind of a response to Open that asks for a check.
+const CHECK: i16 = 7;
 
 /// The errors, with the codes that take the place of a response's kind.
 const ERRORS: [(i16, StateError); 4] = [
@@ -35,7 +40,7 @@ pub(super) enum Body {
         group: String,
         partition: TopicPartition,
         leader_epoch: LeaderEpoch,
-        epochs: Option<EpochStarts>,
+        history: Option<History>,
     },
     /// To a coordinator.
     Save(Save),
@@ -46,7 +51,7 @@ pub(super) enum Body {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::shard) enum StateResponse {
-    Opened(Opened),
+    Open(Opening),
     Saved,
     Bounds(Offset, Offset, Option<String>),
     Failed(StateError),
@@ -61,11 +66,11 @@ impl StateRequest {
         });
         out.partition(self.target);
         match &self.body {
-            Body::Open { group, partition, leader_epoch, epochs } => {
+            Body::Open { group, partition, leader_epoch, history } => {
                 out.string(group);
                 out.partition(*partition);
                 out.i32(leader_epoch.0);
-                epochs.iter().for_each(|it| it.write(&mut out));
+                history.iter().for_each(|it| it.write(&mut out));
             }
             Body::Save(save) => {
                 out.string(&save.group);
@@ -87,7 +92,7 @@ impl StateRequest {
                 group: from.string()?.to_owned(),
                 partition: from.partition()?,
                 leader_epoch: LeaderEpoch(from.i32()?),
-                epochs: EpochStarts::read(&mut from).ok(),
+                history: History::read(&mut from).ok(),
             },
             SAVE => Body::Save(Save {
                 group: from.string()?.to_owned(),
@@ -106,13 +111,18 @@ impl StateRequest {
 impl StateResponse {
     pub(in crate::shard) fn encode(&self) -> Vec<u8> {
         let mut out = Writer::new(match self {
-            Self::Opened(_) => OPEN,
+            Self::Open(Opening::Done(_)) => OPEN,
+            Self::Open(Opening::Check(_)) => CHECK,
             Self::Saved => SAVE,
             Self::Bounds(..) => BOUNDS,
             Self::Failed(error) => ERRORS.iter().find(|it| it.1 == *error).map_or(-1, |it| it.0),
         });
         match self {
-            Self::Opened(Opened { token, snapshot }) => {
+            Self::Open(Opening::Check(EpochCheck { end, epochs })) => {
+                out.i64(end.0);
+                epochs.write(&mut out);
+            }
+            Self::Open(Opening::Done(Opened { token, snapshot })) => {
                 out.i64(token.0.cast_signed());
                 Snapshot::write(snapshot.as_ref(), &mut out);
             }
@@ -129,10 +139,14 @@ impl StateResponse {
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         let mut from = Reader::new(bytes);
         Ok(match from.i16()? {
-            OPEN => Self::Opened(Opened {
+            OPEN => Self::Open(Opening::Done(Opened {
                 token: Token(from.i64()?.cast_unsigned()),
                 snapshot: Snapshot::read(&mut from)?,
-            }),
+            })),
+            CHECK => Self::Open(Opening::Check(EpochCheck {
+                end: Offset(from.i64()?.max(0)),
+                epochs: EpochStarts::read(&mut from)?,
+            })),
             SAVE => Self::Saved,
             BOUNDS => Self::Bounds(
                 Offset(from.i64()?),
@@ -157,11 +171,18 @@ mod tests {
         let (partition, token) = (TopicPartition::default(), Token(u64::MAX));
         let runs = vec![Run { length: 3, state: RecordState::Rejected, deliveries: 2 }];
         let snapshot = Some(Snapshot { start: Offset(7), runs });
-        let opened = StateResponse::Opened(Opened { token, snapshot: snapshot.clone() });
+        let opened = Opening::Done(Opened { token, snapshot: snapshot.clone() });
         let save = Body::Save(Save { group: "g".into(), partition, token, number: 4, snapshot });
         let leader_epoch = LeaderEpoch(5);
-        let opens = [None, Some(EpochStarts(vec![(leader_epoch, Offset(3))]))]
-            .map(|epochs| Body::Open { group: "g".into(), partition, leader_epoch, epochs });
+        let epochs = EpochStarts(vec![(leader_epoch, Offset(3))]);
+        let check = Opening::Check(EpochCheck { end: Offset(9), epochs: epochs.clone() });
+        let history = History { epochs, unclean_epoch: Some(leader_epoch), unchanged_until: None };
+        let opens = [None, Some(history)].map(|history| Body::Open {
+            group: "g".into(),
+            partition,
+            leader_epoch,
+            history,
+        });
         let texts = [None, Some("g".to_owned())];
         let mut all = Vec::new();
         for body in opens.into_iter().chain([save]).chain(texts.clone().map(Body::Bounds)) {
@@ -170,7 +191,11 @@ mod tests {
             assert_eq!(StateRequest::decode(&request.encode()), Ok(request));
         }
         let bounds = texts.map(|stall| StateResponse::Bounds(Offset(1), Offset(2), stall));
-        let responses = [opened, StateResponse::Saved].into_iter().chain(bounds);
+        let responses = [opened, check]
+            .map(StateResponse::Open)
+            .into_iter()
+            .chain([StateResponse::Saved])
+            .chain(bounds);
         for response in responses.chain(ERRORS.map(|it| StateResponse::Failed(it.1))) {
             all.push(response.encode());
             assert_eq!(StateResponse::decode(&response.encode()), Ok(response));

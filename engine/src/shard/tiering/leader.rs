@@ -39,10 +39,11 @@ pub(super) async fn run<E: Env>(worker: Rc<Worker<E>>, id: TopicPartition, remot
     });
     if let Some(gated) = leader.partition().filter(|it| it.tier().gate().is_closed()) {
         let is_trusted = is_planted(AnyBug::ServeUncheckedLog) && !gated.is_replicated();
-        if (is_trusted || Box::pin(agreement::is_noted(&leader.worker, &gated)).await)
-            && leader.partition().is_some()
-        {
-            leader.worker.host().serve(&gated);
+        if is_trusted || Box::pin(agreement::is_noted(&leader.worker, &gated)).await {
+            leader.worker.host().forget_lost_offsets(&gated).await;
+            if leader.partition().is_some() {
+                leader.worker.host().serve(&gated);
+            }
         }
     }
     while let Some(partition) = leader.partition() {
@@ -60,7 +61,10 @@ pub(super) async fn run<E: Env>(worker: Rc<Worker<E>>, id: TopicPartition, remot
     // A single node's log does not wait for a tier that has been deleted.
     let held = leader.worker.table().find(id).filter(|it| it.tier().gate().is_closed());
     if let Some(held) = held.filter(|it| it.tier().remote().is_none()) {
-        leader.worker.host().serve(&held);
+        leader.worker.host().forget_lost_offsets(&held).await;
+        if held.tier().remote().is_none() {
+            leader.worker.host().serve(&held);
+        }
     }
     if leader.has_leftovers && !leader.worker.is_stopping() {
         let _a_later_sweep_finds_the_rest = Box::pin(leader.delete_leftovers()).await;

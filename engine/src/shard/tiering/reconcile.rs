@@ -146,6 +146,7 @@ impl<'a, E: Env> Reconciler<'a, E> {
         if is_needed && batches.is_empty() && &*self.remote.tier().topic == OFFSETS_TOPIC {
             self.append_gap(self.log.offsets().log_end(), self.remote.epoch()).await?;
         }
+        self.worker.host().forget_lost_offsets(self.partition).await;
         self.check().map(|()| true)
     }
 

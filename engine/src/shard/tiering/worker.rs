@@ -11,7 +11,7 @@ use std::{
 
 use crate::{
     error::{Error, Kind, Result},
-    io::{Env, bucket::Bucket, oneshot},
+    io::{Env, bucket::Bucket, link::LocalFuture, oneshot},
     limits::{
         TIER_BACKOFF_MAX_INTERVALS, TIER_BLOCK_BYTES, TIER_CHECK_INTERVAL, TIER_LATE_PAGING_RANGES,
         TIER_PAGE_RANGES, TIER_PARTS_IN_FLIGHT, TIER_READER_PAUSE_INTERVALS, TIER_REQUESTS_AT_ONCE,
@@ -144,6 +144,9 @@ pub(in crate::shard) trait Host<E: Env> {
 
     /// Has the log of a leader that waits for the bucket started again at `start`.
     fn restart_leader(&self, partition: &Partition<E>, start: Offset);
+
+    /// Makes the share groups of a single node forget the offsets beyond a log that will now serve.
+    fn forget_lost_offsets(&self, partition: &Partition<E>) -> LocalFuture<'_, ()>;
 
     /// Lets a leader serve whose log agrees with the bucket.
     fn serve(&self, partition: &Rc<Partition<E>>);

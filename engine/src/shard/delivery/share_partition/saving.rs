@@ -7,14 +7,14 @@ use std::{cell::Cell, rc::Rc};
 
 use super::{Phase, SharePartition};
 use crate::{
-    group::share::{StateError, Token},
+    group::share::{Opened, Opening, StateError, Token},
     io::{Env, race},
     limits::{
         SHARE_ACKNOWLEDGE_TIMEOUT_MS, SHARE_RETRY_PAUSE, SHARE_SAVES_AT_ONCE, SHARE_STATE_TIMEOUT,
     },
     shard::{
         delivery::{
-            log_reads::{epoch_starts, first_offset},
+            log_reads::{first_offset, history, unchanged_until},
             values::DeliveryError,
         },
         failure::Failure,
@@ -56,10 +56,9 @@ impl<E: Env> SharePartition<E> {
         let log_end = partition.log().offsets().log_end();
         let first =
             first_offset(&partition, &self.settings(), self.deliveries.env().wall_ms()).await;
-        let (epoch, is_copy) = (partition.epoch(), partition.mirroring.state().awaits_cut_over());
-        let epochs = epoch_starts(&partition);
+        let is_copy = partition.mirroring.state().awaits_cut_over();
         drop(partition);
-        let opened = self.states.open(&self.key.1, self.key.0, epoch, epochs).await?;
+        let opened = self.take_over().await?;
         if let Some(snapshot) = &opened.snapshot {
             let mut records = Records::restore(snapshot);
             if !is_copy {
@@ -71,6 +70,27 @@ impl<E: Env> SharePartition<E> {
             self.save(opened.token).await?;
         }
         self.partition().map(|_| opened.token)
+    }
+
+    /// Gets the token, and the part of the stored snapshot that still describes this log.
+    async fn take_over(&self) -> Result<Opened, DeliveryError> {
+        let (epoch, mut history) =
+            self.partition().map(|it| (it.epoch(), history(&it, &self.deliveries.image())))?;
+        loop {
+            let opening = self.states.open(&self.key.1, self.key.0, epoch, history.clone());
+            let check = match opening.await? {
+                Opening::Done(opened) => return Ok(opened),
+                Opening::Check(check) => check,
+            };
+            let unchecked = history.as_mut().filter(|it| it.unchanged_until.is_none());
+            let (unchecked, partition) =
+                (unchecked.ok_or(DeliveryError::Unavailable)?, self.partition()?);
+            let until = Box::pin(unchanged_until(&partition, &check)).await;
+            unchecked.unchanged_until = Some(until.map_err(|failure| match failure {
+                Failure::Busy => DeliveryError::Unavailable,
+                other => other.into(),
+            })?);
+        }
     }
 
     /// Completes when a new session may use the state. A leader does not hear of a reset of the

@@ -76,6 +76,32 @@ impl<'a, E: Env> Search<'a, E> {
         })
     }
 
+    /// The leader epoch of the record at `offset`, if the log or the bucket knows it.
+    pub(in crate::shard) async fn epoch_at(
+        &self,
+        offset: Offset,
+    ) -> Result<Option<LeaderEpoch>, Failure> {
+        let is_deleted = offset < self.0.log().offsets().log_start();
+        let Some(remote) = self.remote_below_log().filter(|_| is_deleted) else {
+            return Ok(self.0.log().epoch_at(offset));
+        };
+        let (folder, manifest) = self.0.wait_for_manifest(&remote, |it| Some(it.clone())).await?;
+        let downloads = Downloads::new(&self.0, &remote, &folder);
+        let ranges =
+            self.downloaded(|| downloads.ranges(&manifest, offset, Priority::Awaited)).await?;
+        let Some(range) = ranges.ranges_from(offset).first() else { return Ok(None) };
+        if range.first_epoch == range.last_epoch {
+            return Ok(known(range.first_epoch));
+        }
+        let index = self.downloaded(|| downloads.index(range, Priority::Awaited)).await?;
+        downloads.release_index(range);
+        let Some(block) = index.blocks_from(offset).first() else { return Ok(None) };
+        let bytes = self.downloaded(|| downloads.block(range, block, Priority::Awaited)).await?;
+        downloads.release(range, block, Priority::Expected);
+        let batch = batches_of(&bytes).find(|it| it.1.next_offset() > offset);
+        Ok(batch.and_then(|it| known(it.1.partition_leader_epoch)))
+    }
+
     /// The first record before `up_to` whose timestamp is at least `ms`.
     pub(in crate::shard) async fn offset_for_timestamp(
         &self,
