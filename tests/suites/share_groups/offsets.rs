@@ -26,8 +26,9 @@ fn offsets_change_only_without_members_and_survive_a_kill() {
     assert_eq!(delete(&[TOPIC]), Err(ErrorCode::NonEmptyGroup));
     group.heartbeat("a", -1).expect("it leaves");
 
-    kill_and_restart(&mut broker);
     assert_eq!(group.offsets(), Ok(vec![(1, 2), (i64::MAX, 0)]));
+    kill_and_restart(&mut broker);
+    assert_eq!(group.offsets(), Ok(vec![(1, 2), (1, 0)]), "startup lowers an offset to the end");
     assert_eq!(group.offsets_of(Some((TOPIC, &[9, 0]))), Ok(vec![(-1, -1), (1, 2)]));
     assert_eq!(delete(&[TOPIC, "missing"]), Ok(vec![Ok(()), unknown]));
     kill_and_restart(&mut broker);
