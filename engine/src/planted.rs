@@ -76,8 +76,8 @@ pub enum AnyBug {
     AdoptStartBeyondBucket,
     /// Let a watch fire without waking its fetch on another shard.
     MarkWithoutWaking,
-    /// Let consumers go on trusting a follower that has lost the link to its leader.
-    KeepWatchesOfDisconnectedFollower,
+    /// Leave no watch at a partition that a fetch has visited.
+    SkipWatchRenewal,
     /// Acknowledge once the device has taken the write, before any flush.
     AcknowledgeAtWrite,
     /// Let a flush cover a write that was still in flight when it was submitted.

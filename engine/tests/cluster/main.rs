@@ -352,7 +352,8 @@ fn a_bug_against_each_mirror_rule_is_caught() {
 /// Disks stay healthy, so that a fetch that does not return is asleep and not reading.
 fn run_watchers(seed: u64) -> Result<u64, String> {
     let others = [Fault::Crash, Fault::Isolation, Fault::AdminRequest, Fault::ControlledShutdown];
-    let faults = [&AIMED_AT_REPLICATION[..], &others, &[Fault::OneWayCut, Fault::Heal]].concat();
+    let faults =
+        [&AIMED_AT_REPLICATION[..], &others, &[Fault::CorruptFrame; 3], &[Fault::Heal]].concat();
     let watchers = watchers::Watchers::default();
     let digest = run_world(World::new(seed).with_watchers(watchers.clone()), &faults)?;
     watchers.have_worked().then_some(digest).ok_or_else(|| "no watch was checked".to_owned())
@@ -367,7 +368,7 @@ fn watched_fetches_match_plain_ones_and_lose_no_wake_up() {
 fn a_watch_that_misses_a_change_is_caught() {
     let bugs = [
         (AnyBug::MarkWithoutWaking, watchers::NOT_WOKEN),
-        (AnyBug::KeepWatchesOfDisconnectedFollower, watchers::OUTDATED),
+        (AnyBug::SkipWatchRenewal, watchers::OUTDATED),
     ];
     for (bug, violation) in bugs {
         assert_found(bug, run_watchers, |it| it.starts_with(violation));

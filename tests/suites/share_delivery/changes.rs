@@ -132,6 +132,25 @@ fn a_single_node_delivers_the_jobs_that_follow_each_kind_of_loss() {
 }
 
 #[test]
+fn a_loss_is_remembered_for_a_coordinator_that_is_offline_until_the_next_restart() {
+    let (mut broker, at) = start(&[]);
+    append(at, &[100]);
+    finish(at, GROUP, 0..100);
+    broker.stop(Signal::Terminate);
+    let identity = broker.data_dir().join("__consumer_offsets-0/partition.metadata");
+    let intact = fs::read(&identity).expect("it has a topic ID");
+    fs::write(&identity, "corrupt").expect("our own file");
+    fs::remove_dir_all(broker.data_dir().join("jobs-0")).expect("our own files");
+    broker.restart_with(&[("millrace.forgotten.files", "jobs-0")]);
+    assert_eq!(append_records(at, &[("key", "new"); 150]), 0);
+    broker.kill();
+    fs::write(&identity, intact).expect("our own file");
+    broker.restart();
+    finish(at, GROUP, 0..150);
+    assert!(!broker.data_dir().join("millrace.log-ends.0").exists());
+}
+
+#[test]
 fn a_single_node_that_starts_a_log_from_the_bucket_delivers_only_the_new_jobs() {
     let bucket = fresh_folder("bucket");
     let (mut broker, at) = start_tiered(bucket.path(), &[]);

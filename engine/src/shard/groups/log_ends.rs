@@ -61,18 +61,22 @@ impl<E: Env> Shard<E> {
         all.collect()
     }
 
-    /// A coordinator that fails or takes too long keeps the ends for its next share-partition.
+    /// A coordinator that fails or takes too long keeps the ends, durably, for its next
+    /// share-partition.
     async fn announce_ends(&self, ends: LogEnds) {
         let coordinators = self.local_coordinators();
         for &coordinator in &coordinators {
             self.ask(self.owner(coordinator), NoteEnds(coordinator, ends.clone())).await;
         }
         let truncating = async {
-            for coordinator in coordinators {
+            for &coordinator in &coordinators {
                 self.ask(self.owner(coordinator), ApplyEnds(coordinator)).await;
             }
         };
         race(truncating, self.env().sleep(SHARE_TRUNCATION_WAIT)).await;
+        for coordinator in coordinators {
+            self.ask(self.owner(coordinator), StoreEnds(coordinator)).await;
+        }
     }
 
     /// Applies the ends that were announced before a coordinator of this shard began.
@@ -100,10 +104,10 @@ impl<E: Env> Shard<E> {
                  get the new records that take these offsets"
             );
         }
-        let mut all = groups.log_ends.borrow_mut();
-        let mut left = all.remove(&coordinator).unwrap_or_default();
+        let mut left = groups.log_ends.borrow_mut().remove(&coordinator).unwrap_or_default();
         left.retain(|it| !ends.iter().any(|applied| Arc::ptr_eq(it, applied)));
-        all.extend((!left.is_empty()).then_some((coordinator, left)));
+        groups.log_ends.borrow_mut().extend((!left.is_empty()).then_some((coordinator, left)));
+        Box::pin(self.store_ends(coordinator)).await;
         Ok(())
     }
 }
@@ -127,9 +131,19 @@ struct NoteEnds(TopicPartition, LogEnds);
 impl<E: Env> Request<E> for NoteEnds {
     type Response = ();
 
-    fn serve(self, shard: Shard<E>) -> impl Future<Output = ()> + 'static {
+    async fn serve(self, shard: Shard<E>) {
+        shard.load_ends(self.0).await;
         shard.inner.groups.log_ends.borrow_mut().entry(self.0).or_default().push(self.1);
-        std::future::ready(())
+    }
+}
+
+struct StoreEnds(TopicPartition);
+
+impl<E: Env> Request<E> for StoreEnds {
+    type Response = ();
+
+    async fn serve(self, shard: Shard<E>) {
+        shard.store_ends(self.0).await;
     }
 }
 

@@ -8,6 +8,7 @@
 mod load;
 mod log_ends;
 mod logic;
+mod stored_ends;
 mod topics;
 
 use std::{
@@ -51,6 +52,7 @@ pub(super) struct Coordinators<E: Env> {
     drivers: RefCell<BTreeMap<TopicPartition, GroupDriver<E>>>,
     /// For each coordinator, the log ends at which it has yet to truncate its share-partitions.
     log_ends: RefCell<BTreeMap<TopicPartition, Vec<LogEnds>>>,
+    stored_ends: stored_ends::StoredEnds,
     rebalance_lines: RefCell<RateLimit>,
 }
 
@@ -67,6 +69,7 @@ impl<E: Env> Coordinators<E> {
             first_image: OnceCell::new(),
             drivers: RefCell::default(),
             log_ends: RefCell::default(),
+            stored_ends: stored_ends::StoredEnds::new(),
             rebalance_lines: RateLimit::new("rebalances", EVENT_LINES_MAX, EVENT_LINES_PERIOD)
                 .into(),
         }

@@ -106,7 +106,7 @@ impl<E: Env> Partition<E> {
     /// read, so that no change between the two is missed.
     pub(in crate::shard) fn visit(&self, shard: ShardId, watch: u64) {
         self.table.watches().count_visit();
-        if watch != 0 {
+        if watch != 0 && !is_planted(AnyBug::SkipWatchRenewal) {
             self.watchers.borrow_mut().insert((shard, watch));
         }
     }

@@ -102,9 +102,7 @@ impl<E: Env> Subscription<E> {
             // The task that prepares the log must not find the next connection's phase.
             Phase::Preparing => self.partition().iter().for_each(|partition| partition.resign()),
             _ => {
-                if !is_planted(AnyBug::KeepWatchesOfDisconnectedFollower) {
-                    self.partition().inspect(|partition| partition.invalidate_watchers());
-                }
+                self.partition().inspect(|partition| partition.invalidate_watchers());
                 self.phase.set(Phase::New);
                 self.unappended.take();
                 self.reported.set(None);
