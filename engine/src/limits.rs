@@ -6,6 +6,7 @@ mod acl;
 mod cluster;
 mod log;
 mod mirror;
+mod placement;
 mod share_groups;
 mod streams;
 mod tier;
@@ -13,10 +14,10 @@ mod transactions;
 
 use std::time::Duration;
 
-pub(crate) use self::tier::*;
 pub use self::{
     acl::*, cluster::*, log::*, mirror::*, share_groups::*, streams::*, transactions::*,
 };
+pub(crate) use self::{placement::*, tier::*};
 
 pub use crate::released::limits::*;
 
@@ -107,7 +108,7 @@ pub(crate) const SPLICE_SLICES_MAX: usize = 16;
 /// Messages waiting for one shard, divided among the shards that send to it.
 pub const MAILBOX_DEPTH: usize = 4096;
 
-/// Messages that may wait in one shard's queue from another, however many share [`MAILBOX_DEPTH`].
+/// The least number of messages that may wait for a shard from the threads that are not shards.
 pub const MAILBOX_QUEUE_MIN: usize = 64;
 
 /// How long a thread that is no shard waits for room in such a queue before it looks again.
@@ -526,7 +527,7 @@ pub const QUOTA_DEBT_MAX_S: f64 = 60.0;
 /// Clients with quotas whose rates one shard knows.
 pub const QUOTA_CLIENTS_PER_SHARD: usize = 10_000;
 
-/// How often a shard sends its quota usage to the other shards.
+/// How long the quota usage on one shard may take to reach the others.
 pub const QUOTA_BROADCAST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Producer ids reserved at a time (KIP-730).

@@ -6,6 +6,7 @@
 #[doc(hidden)]
 pub mod lean;
 mod mirror;
+pub(crate) mod owner;
 mod set_aside;
 mod stalled_queue;
 mod tier;

@@ -129,6 +129,10 @@ pub const UNSENT_OWN_BYTES_PER_SHARD: usize = 128 << 20;
 /// The part of that for records from the bucket in share responses. Beyond it, share fetches wait.
 pub(crate) const SHARE_DOWNLOAD_BYTES_PER_SHARD: usize = UNSENT_OWN_BYTES_PER_SHARD / 2;
 
+/// A node's budget that is left at its default is divided into at most this many parts, and each
+/// shard gets one.
+pub(crate) const DEFAULT_BUDGET_PARTS_MAX: u16 = 2;
+
 /// A share fetch takes the bytes that its quota allows at once, divided by this.
 pub(crate) const SHARE_QUOTA_DIVISOR: usize = 8;
 

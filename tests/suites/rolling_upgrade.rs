@@ -71,13 +71,14 @@ struct Secured {
 }
 
 impl Secured {
-    fn start(release: &Path, peer_protocol: &str) -> Self {
+    fn start(release: &Path, peer_protocol: &str, shards: [&str; 3]) -> Self {
         let cluster = Cluster::configure(&["127.0.0.1"; 3], 3, &STEADY);
         let (authority, folder) = (Authority::new("ours"), fresh_folder("upgrade"));
         let mut this =
             Self { cluster, authority, folder, release: release.to_owned(), restarts: 0 };
-        for id in 1..=3 {
+        for (id, shards) in (1..).zip(shards) {
             this.configure(id, peer_protocol);
+            this.cluster.node(id).set("millrace.shards", shards);
             let mut format = millrace(release);
             format.args(["storage", "format", "--cluster-id=zdtZQeTWRf6c2wVkPPqBRw"]);
             format.arg("--add-scram=SCRAM-SHA-512=[name=admin,password=admin-secret]");
@@ -257,8 +258,13 @@ fn write_numbers(mut kcat: Command, must_stop: Arc<AtomicBool>) -> JoinHandle<us
 }
 
 /// Starts a cluster of `release`, and runs `procedure` while clients write to it.
-fn under_load(release: &Path, peer_protocol: &str, procedure: impl FnOnce(&mut Secured)) {
-    let mut secured = Secured::start(release, peer_protocol);
+fn under_load(
+    release: &Path,
+    peer_protocol: &str,
+    shards: [&str; 3],
+    procedure: impl FnOnce(&mut Secured),
+) {
+    let mut secured = Secured::start(release, peer_protocol, shards);
     secured.assert_all_nodes_run(release);
     secured.ask("admin", "users set --user app", "app-secret").expect("a user");
     secured.admin("acls add --allow-principal User:app --producer --topic orders");
@@ -300,7 +306,7 @@ fn under_load(release: &Path, peer_protocol: &str, procedure: impl FnOnce(&mut S
 }
 
 fn upgrade_under_load(peer_protocol: &str) {
-    under_load(old_binary(), peer_protocol, |secured| {
+    under_load(old_binary(), peer_protocol, ["1"; 3], |secured| {
         let share = "consume orders --share --group workers --max-messages 1";
         secured.restart(&[1, 2], binary());
         secured.operate(share).expect_err("an old node would forget share groups");
@@ -320,7 +326,7 @@ fn upgrade_under_load(peer_protocol: &str) {
 #[ignore = "long: builds the previous release; needs kcat"]
 fn an_upgrade_can_be_undone_under_load_until_it_is_finalized() {
     let previous = release("MILLRACE_TEST_PREVIOUS_BIN", "previous-release", "666ffee5");
-    under_load(&previous, "SSL", |secured| {
+    under_load(&previous, "SSL", ["2", "3", "2"], |secured| {
         let finalize = "cluster finalize-upgrade";
         secured.restart(&[1, 2, 3], binary());
         secured.assert_all_nodes_run(binary());
@@ -336,6 +342,8 @@ fn an_upgrade_can_be_undone_under_load_until_it_is_finalized() {
         secured.wait_until_it_says(finalize, "Node 3 does not respond");
         secured.cluster.node(3).start();
         secured.wait_until_it_says(finalize, "Raised the protocol level from 7 to 8.");
+        // Transactions now take other links.
+        secured.restart(&[1], binary());
 
         let node = secured.cluster.node(3);
         assert!(node.stop(Signal::Terminate).success());

@@ -232,8 +232,9 @@ const KAFKA: &[Definition] = &[
         "How long the log cleaner sleeps when no log needs compaction."),
     row("log.cleaner.dedupe.buffer.size", Rule::Integer(Long, i64::MIN, MAX), Some("134217728"),
         "The memory for the key maps of compaction, in bytes, divided among the shards. Each \
-         shard gets 1 MiB to 2 GiB. A key takes 24 bytes, and a log with more keys than fit is \
-         compacted in several passes. The default shrinks under a cgroup memory limit."),
+         shard gets 1 MiB to 2 GiB, and at least half of the default if this is not set. A key \
+         takes 24 bytes, and a log with more keys than fit is compacted in several passes. The \
+         default shrinks under a cgroup memory limit."),
     row("log.cleaner.delete.retention.ms", Rule::Integer(Long, 0, MAX), Some("86400000"),
         "The default for the topic setting `delete.retention.ms`."),
     row("log.cleaner.enable", Rule::Boolean, Some("true"),
@@ -308,8 +309,7 @@ const KAFKA: &[Definition] = &[
     row("max.connection.creation.rate", Rule::Integer(Int, 0, INT_MAX), Some("2147483647"),
         "The most new client connections per second. Further ones wait."),
     row("max.connections", Rule::Integer(Int, 0, INT_MAX), Some("2147483647"),
-        "The maximum number of connections, divided among the shards. Further connections are \
-         closed at once."),
+        "The maximum number of connections. Further connections are closed at once."),
     row("max.connections.per.ip", Rule::Integer(Int, 0, INT_MAX), Some("2147483647"),
         "The most client connections from one address. Further ones are closed at once."),
     row("max.connections.per.ip.overrides", Rule::Text, Some(""),
@@ -318,7 +318,8 @@ const KAFKA: &[Definition] = &[
         Rule::Integer(Int, 1, DECOMPRESSED_MAX), Some("2147483639"),
         "The default for the topic setting of the same name."),
     row("max.incremental.fetch.session.cache.slots", Rule::Integer(Int, 0, INT_MAX), Some("1000"),
-        "The maximum number of incremental fetch sessions, divided among the shards."),
+        "The maximum number of incremental fetch sessions, divided among the shards. If this is \
+         not set, each shard gets at least half of the default."),
     row("max.request.partition.size.limit", Rule::Integer(Int, 1, INT_MAX), Some("2000"),
         "The maximum number of partitions in one DescribeTopicPartitions response."),
     row("message.max.bytes", Rule::Integer(Int, 0, INT_MAX), Some("1048588"),

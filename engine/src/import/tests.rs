@@ -198,6 +198,7 @@ fn start_shard(sim: &Sim, image: Arc<Image>) {
         image,
         groups: crate::group::Settings::default(),
         quotas: crate::quota::Settings::default(),
+        rates: crate::io::rates::NodeRates::default(),
     };
     sim.block_on(Shard::start_alone(setup));
     sim.settle();

@@ -83,15 +83,18 @@ impl<M> Fabric<M> {
 
 /// Makes the queues between the shards of `ports`.
 pub(super) fn weave<M: Send>(ports: &[Arc<Port>]) -> Remote<M> {
-    // Queues are memory in use from the start, and there are as many as pairs of shards.
-    weave_with_depth(ports, (MAILBOX_DEPTH / ports.len()).max(MAILBOX_QUEUE_MIN))
+    // Queues are memory in use from the start, so those of one receiver divide a fixed depth.
+    weave_with_depth(ports, MAILBOX_DEPTH / ports.len())
 }
 
-/// As [`weave`], with queues of `depth` messages.
+/// As [`weave`], with queues of `depth` messages between shards.
 pub(super) fn weave_with_depth<M: Send>(ports: &[Arc<Port>], depth: usize) -> Remote<M> {
-    let lanes = (0..(ports.len() + 1) * ports.len())
-        .map(|_| Lane { queue: ArrayQueue::new(depth), wanted: AtomicBool::new(false) })
-        .collect();
+    let lane = |at: usize| {
+        let is_from_shard = at < ports.len() * ports.len();
+        let depth = if is_from_shard { depth } else { depth.max(MAILBOX_QUEUE_MIN) };
+        Lane { queue: ArrayQueue::new(depth), wanted: AtomicBool::new(false) }
+    };
+    let lanes = (0..(ports.len() + 1) * ports.len()).map(lane).collect();
     Remote { fabric: Arc::new(Fabric { lanes, ports: ports.to_vec() }) }
 }
 
@@ -302,6 +305,24 @@ impl<M: Send> Remote<M> {
                 next_sender: Cell::new(0),
                 marked: RefCell::default(),
             }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::SHARDS_MAX;
+
+    #[test]
+    fn the_queues_hold_a_fixed_number_of_messages_per_shard() {
+        let port = Arc::new(Port::new(0).expect("a descriptor is left"));
+        for shards in [2, 16, 64, 100, SHARDS_MAX] {
+            let remote = weave::<u8>(&vec![port.clone(); shards]);
+            let depths = || remote.fabric.lanes.iter().map(|lane| lane.queue.capacity());
+            let from_threads = (MAILBOX_DEPTH / shards).max(MAILBOX_QUEUE_MIN);
+            assert!(depths().sum::<usize>() <= shards * (MAILBOX_DEPTH + from_threads), "{shards}");
+            assert!(depths().all(|depth| depth >= 16), "{shards}");
         }
     }
 }

@@ -26,6 +26,7 @@ pub mod oneshot;
 mod port;
 pub mod probe;
 mod race;
+pub mod rates;
 mod ring;
 pub mod runtime;
 pub mod sticky;

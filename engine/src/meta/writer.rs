@@ -276,7 +276,18 @@ pub fn start(
     health: &DiskHealth,
     publish: Publish,
 ) -> Result<(MetaHandle, Arc<Image>)> {
-    let Opened { state, store, directories, locks } = opening::open(broker, health)?;
+    start_for_shards(broker, health, publish, 1)
+}
+
+/// As [`start`], on a node with so many shards. New topics are spread over them.
+pub fn start_for_shards(
+    broker: Arc<BrokerConfig>,
+    health: &DiskHealth,
+    publish: Publish,
+    shards: usize,
+) -> Result<(MetaHandle, Arc<Image>)> {
+    let Opened { mut state, store, directories, locks } = opening::open(broker, health)?;
+    state.set_own_shards(u16::try_from(shards.clamp(1, limits::SHARDS_MAX)).expect("it is small"));
     let image = Arc::new(state.image().clone());
     let now = Box::new(io::monotonic_ns);
     let handle = run(state, store, publish, now, directories, locks)?;

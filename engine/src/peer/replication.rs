@@ -8,6 +8,9 @@ use rkyv::{Archive, Deserialize, Serialize};
 /// The protocol level from which a leader sends [`ToFollower::Response`].
 pub(crate) const RESPONSE_LEVEL: u16 = 4;
 
+/// The protocol level from which any shard of a node takes a [`ToLeader::Call`].
+pub(crate) const CALL_FORWARDING_LEVEL: u16 = 8;
+
 /// The protocol level from which a leader sends [`ToFollower::InSyncSince`].
 pub(crate) const IN_SYNC_SINCE_LEVEL: u16 = 8;
 

@@ -97,6 +97,8 @@ struct Client {
     meter: Meter,
     /// What other shards have not been told.
     untold: f64,
+    /// What this shard has reported, and has not got back in a sum yet.
+    reported: f64,
     seen_ms: u64,
 }
 
@@ -149,17 +151,21 @@ impl Clients {
 
     /// Counts an amount; `now_ms` is on the monotonic clock.
     pub fn add(&mut self, account: &Account, amount: f64, now_ms: u64) {
+        self.add_untold(account.holder, amount, now_ms);
+    }
+
+    fn add_untold(&mut self, holder: Holder, amount: f64, now_ms: u64) {
         let settings = self.settings;
-        let client = self.client(account.holder, now_ms);
+        let client = self.client(holder, now_ms);
         client.meter.add(&settings, amount, now_ms);
-        if account.holder.0.is_of_addresses() {
+        if holder.0.is_of_addresses() {
             // One shard accepts for all.
             return;
         }
         let is_told = client.untold == 0.0;
         client.untold += amount;
         if is_told && amount > 0.0 {
-            self.to_tell.push(account.holder);
+            self.to_tell.push(holder);
         }
     }
 
@@ -189,6 +195,32 @@ impl Clients {
         taken.collect()
     }
 
+    /// As [`Clients::take_untold`], for the shard that adds up the usage of all.
+    pub(crate) fn take_report(&mut self) -> Vec<Usage> {
+        let report = self.take_untold();
+        for Usage { holder, amount } in &report {
+            self.clients.entry(*holder).and_modify(|client| client.reported += amount);
+        }
+        report
+    }
+
+    /// Counts another shard's report, so that [`Clients::take_untold`] returns the sums of all.
+    pub(crate) fn collect(&mut self, report: &[Usage], now_ms: u64) {
+        report.iter().for_each(|used| self.add_untold(used.holder, used.amount, now_ms));
+    }
+
+    /// Counts the sums of all shards, without this shard's own reports. If a report has missed
+    /// these sums, it is subtracted too early, and the next sums make up for that.
+    pub(crate) fn learn_sums(&mut self, sums: &[Usage], now_ms: u64) {
+        let settings = self.settings;
+        for Usage { holder, amount } in sums {
+            let client = self.client(*holder, now_ms);
+            let own = client.reported.min(*amount);
+            client.reported -= own;
+            client.meter.add(&settings, amount - own, now_ms);
+        }
+    }
+
     /// Forgets all of them: nobody has a quota any more.
     pub fn clear(&mut self) {
         self.clients = HashMap::new();
@@ -205,7 +237,7 @@ impl Clients {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(place) => {
                 let meter = Meter::new(holder.0, &self.settings, now_ms);
-                place.insert(Client { meter, untold: 0.0, seen_ms: now_ms })
+                place.insert(Client { meter, untold: 0.0, reported: 0.0, seen_ms: now_ms })
             }
         };
         client.seen_ms = now_ms;
@@ -261,6 +293,19 @@ mod tests {
         assert_eq!(here.delay_ms(&one, 0.0, 100), 3_900);
         assert_eq!(there.delay_ms(&one, 0.0, 100), 3_900);
         assert!(here.take_untold().is_empty() && there.take_untold().is_empty(), "told once");
+    }
+
+    #[test]
+    fn a_report_that_crosses_the_sums_is_counted_once() {
+        let [mut collector, mut other] = [clients(), clients()];
+        let one = account(&collector, "one");
+        collector.add(&one, 500.0, 10);
+        other.add(&one, 900.0, 10);
+        let (sums, report) = (collector.take_untold(), other.take_report());
+        other.learn_sums(&sums, 50);
+        collector.collect(&report, 50);
+        other.learn_sums(&collector.take_untold(), 100);
+        assert_eq!([collector, other].map(|mut it| it.delay_ms(&one, 0.0, 100)), [3_900; 2]);
     }
 
     #[test]

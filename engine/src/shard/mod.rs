@@ -60,7 +60,7 @@ use std::{
 
 pub use self::{
     api::{calls, query, reads, statistics::LogSample},
-    context::{log_directory::LogDirectory, owner::owner_in_cluster},
+    context::log_directory::LogDirectory,
     delivery::{
         receipt::{DownloadBudget, Receipt},
         session::ShareSession,
@@ -79,15 +79,18 @@ pub use self::{
         tier::{TierActivity, TierOffset, TierSample},
     },
 };
-pub use crate::log::{ActiveProducer, CacheStatistics};
+pub use crate::{
+    log::{ActiveProducer, CacheStatistics},
+    types::owner::owner_in_cluster,
+};
 
-use self::{context::owner::owner_of, messaging::postbox::Postbox, partition::Partition};
+use self::{messaging::postbox::Postbox, partition::Partition};
 use crate::{
     group,
-    io::{Env, buf::Pool},
+    io::{Env, buf::Pool, rates::NodeRates},
     meta::{Directory, Image, Topic},
     quota,
-    types::{PartitionIndex, ShardId, TopicPartition},
+    types::{PartitionIndex, ShardId, TopicPartition, owner::owner_of},
 };
 
 // What the conversions of released messages need.
@@ -136,6 +139,9 @@ pub struct ShardSetup<E: Env> {
     pub groups: group::Settings,
     /// How the rates of clients with quotas are measured. It is the same for all shards.
     pub quotas: quota::Settings,
+    /// The rate limits of background transfers. All shards must share them, or each gets the whole
+    /// rate.
+    pub rates: NodeRates,
 }
 
 impl<E: Env> ShardSetup<E> {
@@ -149,8 +155,8 @@ impl<E: Env> ShardSetup<E> {
         directories: Vec<LogDirectory<E>>,
         image: Arc<Image>,
     ) -> Self {
-        let (absent, offline, groups, quotas) = Default::default();
-        Self { id, count, env, pool, directories, image, absent, offline, groups, quotas }
+        let (absent, offline, groups, quotas, rates) = Default::default();
+        Self { id, count, env, pool, directories, image, absent, offline, groups, quotas, rates }
     }
 }
 

@@ -1,9 +1,9 @@
 //! Client quotas on a shard: the usage of its own connections, plus what other shards report.
 //!
 //! A client may have connections on several shards. Each shard counts what it serves, without a
-//! lock, and sends any new usage to the others every [`limits::QUOTA_BROADCAST_INTERVAL`]. All
-//! shards therefore know the total rate, with that delay. If no quotas are set, nothing is counted,
-//! no clock is read and no message is sent.
+//! lock, and sends any new usage to the first shard, which sends the sums to all others. All shards
+//! therefore know the total rate within [`limits::QUOTA_BROADCAST_INTERVAL`]. If no quotas are set,
+//! nothing is counted, no clock is read and no message is sent.
 
 use std::{
     cell::{Cell, RefCell},
@@ -16,7 +16,10 @@ use crate::{
     limits,
     meta::Image,
     quota::{Account, Clients, Key, Settings, Usage},
-    shard::{Shard, messaging::message::ShardMessage},
+    shard::{
+        Shard,
+        messaging::{message::ShardMessage, postbox::COLLECTOR},
+    },
 };
 
 /// The clients that have quotas.
@@ -90,7 +93,12 @@ impl<E: Env> Shard<E> {
     }
 
     pub(in crate::shard) fn learn_usage(&self, used: &[Usage]) {
-        self.inner.accounts.clients.borrow_mut().learn(used, self.now_ms());
+        let clients = &self.inner.accounts.clients;
+        if self.id() != COLLECTOR {
+            return clients.borrow_mut().learn_sums(used, self.now_ms());
+        }
+        clients.borrow_mut().collect(used, self.now_ms());
+        self.tell_usage();
     }
 
     /// Sees to it that the other shards are told of what was used here.
@@ -101,14 +109,20 @@ impl<E: Env> Shard<E> {
         let shard = self.clone();
         self.env().spawn(async move {
             while !shard.is_stopping() {
-                shard.env().sleep(limits::QUOTA_BROADCAST_INTERVAL).await;
-                let used = shard.inner.accounts.clients.borrow_mut().take_untold();
-                if used.is_empty() {
-                    break;
+                // Usage waits here twice: on its own shard and on the collector.
+                shard.env().sleep(limits::QUOTA_BROADCAST_INTERVAL / 2).await;
+                let clients = &shard.inner.accounts.clients;
+                let used = Arc::<[Usage]>::from(match shard.id() {
+                    COLLECTOR => clients.borrow_mut().take_untold(),
+                    _ => clients.borrow_mut().take_report(),
+                });
+                let message = || ShardMessage::Usage(used.clone());
+                match shard.id() {
+                    _ if used.is_empty() => break,
+                    // A shard with a full queue is so slow that its clients are held back anyway.
+                    COLLECTOR => shard.postbox().offer_to_all(message),
+                    _ => shard.postbox().send(COLLECTOR, message()).await,
                 }
-                // A shard with a full queue is so slow that its clients are held back anyway.
-                let used = Arc::<[Usage]>::from(used);
-                shard.postbox().offer_to_all(|| ShardMessage::Usage(used.clone()));
             }
             shard.inner.accounts.telling.set(false);
         });

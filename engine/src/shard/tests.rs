@@ -7,6 +7,7 @@ mod directories;
 mod failed_disk;
 mod groups;
 mod log_directories;
+mod many_shards;
 mod metrics;
 mod moving;
 mod notices;

@@ -22,6 +22,7 @@ use millrace_engine::{
         link::Destination,
         mesh::Remote,
         race,
+        rates::NodeRates,
     },
     log::{CleanerLimits, JournalOptions, replay_journals, replay_journals_after_kill},
     meta::Image,
@@ -292,13 +293,14 @@ impl Startup {
         let ((remote, meshes), join) = (simulated_mesh(count), Join::new(count));
         self.process.feed.replace(Some((remote, vec![image.version(); count])));
         let (health, offline) = (DiskHealth::new(), OfflinePartitions::default());
+        let rates = NodeRates::default();
         for ((id, env), mesh) in (0..).zip(&self.shard_envs).zip(meshes) {
             let pool = Pool::new(8 << 20);
             let directories = vec![self.log_directory(env, &pool, health.clone())];
             let (count, image) = (u16::try_from(count).expect("small"), image.clone());
             let mut setup =
                 ShardSetup::new(ShardId(id), count, env.clone(), pool, directories, image);
-            setup.offline = offline.clone();
+            (setup.offline, setup.rates) = (offline.clone(), rates.clone());
             let (replication, process) = (self.replication(history), self.process.clone());
             let (node, slot, bucket) =
                 (self.node.clone(), join.slot(id.into()), self.bucket.clone());

@@ -40,6 +40,7 @@ use millrace_engine::{
         mesh::Remote,
         net::Listener,
         probe,
+        rates::NodeRates,
         runtime::{MemoryScale, RuntimeOptions, Shards, run_shards},
     },
     meta::{Image, MetaHandle, writer},
@@ -57,6 +58,7 @@ use self::{
 use crate::{
     admin,
     bucket::Store,
+    conn::ConnectionCounts,
     handler::Nodes,
     monitor::{MetadataWatch, Monitor},
     recorder::ShardFeed,
@@ -75,6 +77,9 @@ struct Plan {
     /// A version of the metadata in which this broker is online; `u64::MAX` until there is one.
     online_version: AtomicU64,
     address_counts: AddressCounts,
+    connection_counts: ConnectionCounts,
+    /// The rate limits of background transfers.
+    rates: NodeRates,
     nodes: Arc<Nodes>,
     /// By node; taken by shard 0, which accepts.
     sockets: Mutex<Vec<Vec<Listener>>>,
@@ -139,7 +144,7 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     let ((meta, image), member) = match setup {
         None => {
             let publish = publisher(route.clone(), published.clone(), watch.clone());
-            (writer::start(config.clone(), &health[0], publish)?, None)
+            (writer::start_for_shards(config.clone(), &health[0], publish, options.shards)?, None)
         }
         Some(setup) => {
             let (status, address) = (setup.options.status.clone(), setup.options.address.clone());
@@ -156,8 +161,6 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         }
     };
     watch.begin(image.clone());
-    published.fetch_max(image.version(), Ordering::AcqRel);
-    warn_about_ignored_metadata(&image);
     let (ready_sender, ready) = mpsc::sync_channel(options.shards);
     let plan = sockets::nodes(&config, image.node_id(), &sockets).map(|nodes| Plan {
         nodes: Arc::new(nodes),
@@ -167,6 +170,8 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         store,
         last_uploads: Arc::default(),
         offline: OfflinePartitions::default(),
+        connection_counts: ConnectionCounts::new(&config),
+        rates: NodeRates::default(),
         quotas: quota_settings(&config.quotas),
         config,
         security,
@@ -277,6 +282,8 @@ impl Running {
         route: &Route<Arc<Image>>,
         reports: &mpsc::Receiver<Result<Ready>>,
     ) -> Result<()> {
+        plan.published.fetch_max(plan.image.version(), Ordering::AcqRel);
+        warn_about_ignored_metadata(&plan.image);
         let kept_power = self.control.as_ref().map(Control::has_kept_power);
         replay::journals(&plan.config, options, kept_power)?;
         let plan = Arc::new(plan);

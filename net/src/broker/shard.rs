@@ -50,7 +50,8 @@ pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
     start_log_maintenance(&shard, &plan.config, plan.memory_scale);
     let tiering = super::tiering::start(&shard, &plan);
     let broker = Rc::new(broker_of(&plan, shard.clone(), recorder));
-    let connections = Connections::scaled(broker.clone(), plan.memory_scale);
+    let connections =
+        Connections::of_node(broker.clone(), plan.memory_scale, plan.connection_counts.clone());
     env.spawn(conn::sweep::run(connections.clone()));
     if broker.quorum.is_some() {
         env.spawn(ProducerIds::keep_reserved(broker.clone()));
@@ -117,8 +118,8 @@ fn start_log_maintenance(shard: &Shard<RealEnv>, config: &BrokerConfig, scale: M
     }
     if config.scrub_bytes_per_second > 0 {
         let interval = Duration::from_millis(config.scrub_interval_ms);
-        let share = config.scrub_bytes_per_second as f64 / f64::from(shards);
-        env.spawn_background(shard.clone().run_scrubber(interval, share));
+        let rate = config.scrub_bytes_per_second as f64;
+        env.spawn_background(shard.clone().run_scrubber(interval, rate));
     }
 }
 
@@ -156,6 +157,7 @@ async fn open(
     setup.offline = plan.offline.clone();
     setup.groups = plan.config.groups.coordinator;
     setup.quotas = plan.quotas;
+    setup.rates = plan.rates.clone();
     let shard = Box::pin(Shard::start_with(setup, mesh, replication)).await;
     if let Some(((control, _), vitals)) = plan.member.as_ref().zip(shard.vitals()) {
         control.watch(vitals);
@@ -164,17 +166,30 @@ async fn open(
     Ok((shard, disks))
 }
 
-/// What the cleaner of one of `shards` may use: an equal share.
+/// The number of parts into which the budget of `setting` is divided. A value that an operator has
+/// set bounds the whole node. A default grows with the host, because its parts would become tiny.
+fn parts_of(config: &BrokerConfig, setting: &str, shards: u16) -> u16 {
+    if config.is_set(setting) { shards } else { shards.min(limits::DEFAULT_BUDGET_PARTS_MAX) }
+}
+
+/// The fetch sessions of all shards together.
+fn session_slots(config: &BrokerConfig, shards: u16) -> usize {
+    let parts = parts_of(config, "max.incremental.fetch.session.cache.slots", shards);
+    config.fetch_session_slots.div_ceil(parts.into()).saturating_mul(shards.into())
+}
+
+/// What the cleaner of one of `shards` may use. The rate is that of all cleaners together.
 fn cleaner_limits(config: &BrokerConfig, shards: u16, scale: MemoryScale) -> CleanerLimits {
+    const SETTING: &str = "log.cleaner.dedupe.buffer.size";
     let mut total_bytes = config.log_cleaner_dedupe_buffer_size;
-    if !config.is_set("log.cleaner.dedupe.buffer.size") {
+    if !config.is_set(SETTING) {
         total_bytes = scale.apply(usize::try_from(total_bytes).unwrap_or(usize::MAX)) as u64;
     }
-    let keys_bytes = total_bytes / u64::from(shards);
+    let keys_bytes = total_bytes / u64::from(parts_of(config, SETTING, shards));
     CleanerLimits {
         keys_bytes: keys_bytes.clamp(CLEAN_KEYS_MIN_BYTES, CLEAN_KEYS_MAX_BYTES),
         load_factor: config.log_cleaner_io_buffer_load_factor,
-        bytes_per_second: config.log_cleaner_io_max_bytes_per_second / f64::from(shards),
+        bytes_per_second: config.log_cleaner_io_max_bytes_per_second,
     }
 }
 
@@ -187,8 +202,8 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
         fetch_max_bytes: config.fetch_max_bytes,
         auto_create_topics: config.auto_create_topics_enable,
     };
-    let sessions =
-        Sessions::new(shard.id(), shard.count(), config.fetch_session_slots).scaled(scale);
+    let slots = session_slots(config, shard.count());
+    let sessions = Sessions::new(shard.id(), shard.count(), slots).scaled(scale);
     let responses = Pool::new(scale.apply(limits::ANSWER_BUDGET_BYTES));
     Broker {
         started_ns: shard.env().monotonic_ns(),
@@ -222,13 +237,15 @@ async fn serve(broker: &Rc<Broker>, connections: &Rc<Connections>, mut limit: Ad
         // Over a limit, dropping the socket closes it.
         let (address, config) =
             (arrival.accepted.peer().ip(), broker.shard.image().config().clone());
-        if connections.count() >= broker.connections_max() {
+        let Some(on_node) = connections.take_place(config.max_connections) else {
             broker.recorder.refused(Refusal::ConnectionLimit, address, env.monotonic_ns());
-        } else if let Some(place) = limit.take(env, config.connection_limits(), address).await {
+            continue;
+        };
+        if let Some(place) = limit.take(env, config.connection_limits(), address).await {
             let connections = connections.clone();
             env.spawn(async move {
                 conn::serve(connections, arrival).await;
-                drop(place);
+                drop((place, on_node));
             });
         } else {
             broker.recorder.refused(Refusal::AddressLimit, address, env.monotonic_ns());
@@ -242,4 +259,27 @@ async fn serve(broker: &Rc<Broker>, connections: &Rc<Connections>, mut limit: Ad
         broker.shard.drained_everywhere().await;
     };
     race(drained, env.sleep(limits::DRAIN_DEADLINE)).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use millrace_engine::config::Sources;
+
+    use super::*;
+
+    /// The session slots and the MiB for the keys of compaction that one of `shards` gets.
+    fn budgets(settings: &[&str], shards: u16) -> (usize, u64) {
+        let set = settings.iter().map(|it| (*it).to_owned()).collect();
+        let config = BrokerConfig::load(&Sources { set, ..Sources::default() }).expect("valid");
+        let keys_bytes = cleaner_limits(&config, shards, MemoryScale::default()).keys_bytes;
+        (session_slots(&config, shards) / usize::from(shards), keys_bytes >> 20)
+    }
+
+    #[test]
+    fn default_budgets_grow_with_the_shards_and_explicit_ones_bound_the_node() {
+        assert_eq!(budgets(&[], 1), (1_000, 128));
+        assert_eq!([2, 64, 256].map(|shards| budgets(&[], shards)), [(500, 64); 3]);
+        let slots = "max.incremental.fetch.session.cache.slots=640";
+        assert_eq!(budgets(&[slots, "log.cleaner.dedupe.buffer.size=268435456"], 64), (10, 4));
+    }
 }

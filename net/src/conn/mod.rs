@@ -6,8 +6,8 @@
 //! that happens is that its own connection closes.
 
 mod controller;
+mod counts;
 mod frames;
-mod listener_limit;
 mod login;
 mod memory;
 mod slow_client;
@@ -37,10 +37,10 @@ use millrace_engine::{
     shard::{message::Arrival, signal::Signal},
 };
 
-pub(crate) use self::controller::ControllerConnections;
+pub(crate) use self::{controller::ControllerConnections, counts::ConnectionCounts};
 use self::{
+    counts::Place,
     frames::Frames,
-    listener_limit::ListenerLimits,
     memory::MemoryUse,
     slow_client::SendDeadline,
     wait::{Wait, pause_reading},
@@ -162,8 +162,8 @@ pub struct Connections {
     broker: Rc<Broker>,
     /// How the bounds on the sums below shrink under a memory limit.
     memory_scale: MemoryScale,
-    /// The free places of each listener.
-    listener_limits: ListenerLimits,
+    /// The connections of all shards.
+    counts: ConnectionCounts,
     /// Those that have not authenticated yet.
     admission: Rc<Admission>,
     /// Those that live.
@@ -192,8 +192,18 @@ impl Connections {
     /// No connections yet, on a shard under a memory limit.
     #[must_use]
     pub fn scaled(broker: Rc<Broker>, memory_scale: MemoryScale) -> Rc<Self> {
+        let counts = ConnectionCounts::new(&broker.config);
+        Self::of_node(broker, memory_scale, counts)
+    }
+
+    /// As [`Connections::scaled`], on one of several shards that share `counts`.
+    pub(crate) fn of_node(
+        broker: Rc<Broker>,
+        memory_scale: MemoryScale,
+        counts: ConnectionCounts,
+    ) -> Rc<Self> {
         Rc::new(Self {
-            listener_limits: ListenerLimits::of(&broker),
+            counts,
             admission: Admission::new(
                 memory_scale.apply(limits::UNAUTHENTICATED_BYTES_PER_SHARD),
                 Duration::from_millis(broker.config.security.authentication_timeout_ms),
@@ -208,6 +218,11 @@ impl Connections {
             unsent_own_bytes: Cell::new(0),
             waiting: Cell::new(0),
         })
+    }
+
+    /// A place for a new connection, or `None` if all shards together have `limit` of them.
+    pub(crate) fn take_place(&self, limit: usize) -> Option<Place> {
+        self.counts.take_of_node(limit)
     }
 
     /// How many there are.
@@ -274,7 +289,7 @@ impl Shared {
 /// Serves one connection until it ends, on the calling shard.
 pub async fn serve(connections: Rc<Connections>, arrival: Arrival) {
     // Over the limit, dropping the socket closes it.
-    let Some(_place) = connections.listener_limits.take(arrival.listener) else {
+    let Some(_place) = connections.counts.take_of_listener(arrival.listener) else {
         let (broker, address) = (&connections.broker, arrival.accepted.peer().ip());
         let now_ns = broker.shard.env().monotonic_ns();
         return broker.recorder.refused(Refusal::ListenerLimit, address, now_ns);

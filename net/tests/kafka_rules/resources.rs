@@ -183,7 +183,6 @@ fn max_connections_can_change() {
     let set = |most| alter(&connection, (BROKER, "1"), &[("max.connections", most)]);
     assert_eq!(set(Some("0")), ErrorCode::InvalidRequest, "nobody could take it back");
     assert_eq!(set(Some("1")), ErrorCode::None);
-    // Each of the two shards has room for one, and connections come to them in turn.
     let more = [rig.connect(), rig.connect()];
     let begun = Instant::now();
     while !more.iter().any(|one| one.is_ended(Duration::from_millis(10))) {

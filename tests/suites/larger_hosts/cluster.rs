@@ -1,6 +1,6 @@
 //! Clusters of three and nine nodes with up to 16 shards each.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use millrace_engine::{
     shard::owner_in_cluster,
@@ -10,9 +10,11 @@ use millrace_net::client::admin::NewTopic;
 use millrace_tests::{
     cluster::{Cluster, eventually},
     cluster_admin::{Partition, STEADY, partitions_at},
-    cluster_records::Traffic,
+    cluster_records::{Traffic, librdkafka},
     port::free_port,
+    speed::TIMEOUT,
 };
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
 use super::{
     METRICS_LISTENER, NO_LAG,
@@ -39,6 +41,7 @@ impl Hosts {
             ("default.replication.factor", "3"),
             ("min.insync.replicas", "2"),
             ("auto.leader.rebalance.enable", "false"),
+            ("transaction.state.log.num.partitions", "12"),
         ];
         let (hosts, settings) = (vec!["127.0.0.1"; shards.len()], [&STEADY[..], &own].concat());
         let mut cluster = Cluster::configure(&hosts, 3, &settings);
@@ -87,6 +90,46 @@ impl Hosts {
             pairs.extend(followers.map(|node| (shard_on(*node), shard_on(state.leader))));
         }
         pairs.len() as u64
+    }
+
+    /// Checks that no shard leads more than an even share of a topic.
+    fn assert_leaders_are_even(&self, partitions: &[Partition]) {
+        for (node, count) in (1..).zip(&self.shards) {
+            let mut led = vec![0; usize::from(*count)];
+            for (index, _) in (0..).zip(partitions).filter(|(_, it)| it.leader == node) {
+                let id =
+                    TopicPartition { topic: TopicId([0; 16]), partition: PartitionIndex(index) };
+                led[usize::from(owner_in_cluster(id, *count).0)] += 1;
+            }
+            let share = partitions.len().div_ceil(self.shards.len() * led.len());
+            assert!(led.iter().all(|it| *it <= share), "node {node} leads {led:?}");
+        }
+    }
+
+    /// Commits a transaction that writes to every partition of `topic`. Returns the most links
+    /// that the cluster had meanwhile, because those of calls close after a second.
+    fn commit_everywhere(&mut self, id: &str, topic: &str, partitions: i32) -> u64 {
+        let mut config = librdkafka(&self.cluster.bootstrap());
+        let producer: BaseProducer = config.set("transactional.id", id).create().expect("valid");
+        producer.init_transactions(TIMEOUT).expect("a producer ID");
+        producer.begin_transaction().expect("no transaction is open");
+        for partition in 0..partitions {
+            let record = BaseRecord::<str, _>::to(topic).partition(partition).payload(id);
+            producer.send(record).map_err(|it| it.0).expect("queued");
+        }
+        let mut most = 0;
+        eventually("the records are acknowledged", || {
+            producer.poll(Duration::from_millis(20));
+            most = most.max(Links::to(&self.peer_ports).count());
+            (producer.in_flight_count() == 0).then_some(())
+        });
+        producer.commit_transaction(TIMEOUT).expect("the transaction commits");
+        for partition in 0..partitions {
+            eventually("the commit is stable", || {
+                Some(self.cluster.end_offsets(topic, partition)).filter(|it| it.0 == it.1)
+            });
+        }
+        most.max(Links::to(&self.peer_ports).count())
     }
 
     /// Checks what the records that node 1 leads cost, in messages between shards and in TCP
@@ -144,6 +187,7 @@ fn count(shards: &[u16], partitions: i32) -> (Hosts, u64) {
         footprint.assert_linear(u64::from(*count), nodes - 1);
     }
     let states = hosts.create_topic("wide", partitions);
+    hosts.assert_leaders_are_even(&states);
     let links = hosts.shard_pairs(&states);
     hosts.wait_for_links(control.count() + links);
     println!(
@@ -185,4 +229,15 @@ fn nine_nodes_have_at_most_one_link_per_shard_and_peer_and_survive_a_kill() {
 fn nodes_with_unequal_shard_counts_have_at_most_one_link_per_follower() {
     let (_, links) = count(&[16, 15, 14], 96);
     assert!(links <= 96 * FOLLOWERS, "{links} links");
+}
+
+#[test]
+#[ignore = "starts 24 shards"]
+fn transactions_need_no_more_links_than_replication() {
+    let mut hosts = Hosts::start(&[8; 3]);
+    hosts.create_topic("wide", 24);
+    for number in 0..4 {
+        let links = hosts.commit_everywhere(&format!("id-{number}"), "wide", 24);
+        assert!(links <= VOTERS * 2 + 3 * 2 * 8, "{links} links");
+    }
 }

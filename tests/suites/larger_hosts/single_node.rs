@@ -2,6 +2,7 @@
 
 use millrace_tests::{
     broker::{Broker, Options},
+    cluster::eventually,
     cluster_records::Traffic,
     port::free_port,
     wire::{ApiKey, Connection, Writer},
@@ -54,7 +55,7 @@ fn messages_between_shards_follow_their_formulas() {
         let per_round = 2 * shards * remote;
 
         connect().create_topic("wide", count).expect("created");
-        messages.assert_sent(per_round, "a change of the metadata");
+        messages.assert_sent(4 * remote, "a change of the metadata");
 
         let records = produce_from_each_shard(broker.address(), shards, "wide", &partitions);
         messages.assert_sent(per_round, "producing");
@@ -70,8 +71,9 @@ fn messages_between_shards_follow_their_formulas() {
         // wakes the fetch unless that waits there.
         let woken = messages.assert_sent_within(3 * remote..=3 * remote + 3, "a woken fetch");
         println!(
-            "1 node, {shards} shards: {per_round} messages per change of the metadata, {:.2} per \
+            "1 node, {shards} shards: {} messages per change of the metadata, {:.2} per \
              produced record, {} per record with a waiting consumer of all partitions",
+            4 * remote,
             per_round as f64 / records as f64,
             2 * remote + woken,
         );
@@ -90,4 +92,18 @@ fn sixteen_shards_keep_every_record_through_a_kill() {
     broker.restart();
     (0..10).for_each(|_| traffic.wait_for_progress());
     traffic.verify_at(&broker.bootstrap());
+}
+
+#[test]
+fn connection_limits_hold_for_the_whole_node() {
+    for setting in ["max.connections", "listener.name.plaintext.max.connections"] {
+        let broker = Broker::start(with_shards(4).with(setting, "2"));
+        let connect = || {
+            let mut connection = Connection::open(broker.address()).ok()?;
+            connection.api_versions().ok().map(|_| connection)
+        };
+        // The broker may not have seen the end of an earlier connection yet.
+        let _open = [(); 2].map(|()| eventually("a place is free", connect));
+        assert!((0..4).all(|_| connect().is_none()), "a shard has exceeded {setting}");
+    }
 }

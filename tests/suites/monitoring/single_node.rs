@@ -168,7 +168,7 @@ fn every_refused_connection_is_counted_and_few_are_logged() {
     invalid.send_raw(b"\xff\xff\xff\xffnot Kafka").expect("sent");
     listener.wait_for(r#"millrace_connections_refused_total{reason="invalid_request"}"#, Some(1.0));
     listener.wait_for(r#"millrace_connections{listener="PLAINTEXT"}"#, Some(0.0));
-    let _one_on_each_shard = [connect(&broker), connect(&broker)];
+    let _admitted = [connect(&broker), connect(&broker)];
     listener.wait_for(r#"millrace_connections{listener="PLAINTEXT"}"#, Some(2.0));
     for _ in 0..100 {
         let mut refused = TcpStream::connect(broker.address()).expect("it listens");

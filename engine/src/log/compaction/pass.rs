@@ -18,7 +18,7 @@ use super::{
     transactions::Outcomes,
 };
 use crate::{
-    io::Env,
+    io::{Env, rates::Traffic},
     limits::CLEAN_TRANSACTIONS_MAX,
     log::{
         format::cleaner_offset,
@@ -38,7 +38,8 @@ pub(super) async fn run<E: Env>(
     limits: &CleanerLimits,
 ) -> Result<bool, Halt> {
     let Some(_paths) = PathGuard::begin(shared) else { return Err(Halt::Over) };
-    let throttler = Throttler::new(limits.bytes_per_second, shared.env.monotonic_ns());
+    let throttler =
+        Throttler::new(shared.volume.rate_limit(Traffic::Compaction), limits.bytes_per_second);
     let mut pass = Pass { shared, throttler, unmarked: Unmarked::new() };
     let range = plan::cleanable_range(&shared.state.borrow(), shared.volume.guarded_wall_ms());
     if range.dirty_bytes == 0 {

@@ -9,7 +9,7 @@ use std::{io, rc::Rc, time::Duration};
 
 use crate::{
     error::{Error, Kind, Result},
-    io::Env,
+    io::{Env, rates::Traffic},
     limits::{READ_CHUNK_BYTES, SHORTAGE_PAUSE_MS},
     log::{
         format::{
@@ -33,7 +33,8 @@ pub(crate) async fn scrub<E: Env>(shared: &Rc<Shared<E>>, bytes_per_second: f64)
     };
     let mut corruption = Vec::new();
     for (record, generation) in sealed {
-        let throttler = Throttler::new(bytes_per_second, shared.env.monotonic_ns());
+        let throttler =
+            Throttler::new(shared.volume.rate_limit(Traffic::Scrubbing), bytes_per_second);
         let mut scrub = Scrub { shared, record, generation, throttler };
         let found = scrub.run().await.err();
         // The file of a segment that has gone is cut short under its readers.

@@ -3,31 +3,26 @@
 
 use std::time::Duration;
 
-/// Beyond this a rate bounds nothing, and its pauses would round to none.
-const ANY_RATE: f64 = 1e12;
+use crate::io::rates::SharedRate;
 
-/// Counts bytes against a rate.
+/// Counts the bytes of one task against a rate, which it shares with those of other shards.
 #[derive(Clone, Debug)]
 pub(crate) struct Throttler {
+    limit: SharedRate,
     bytes_per_second: f64,
     /// When all that was counted may have been done.
     free_ns: u64,
 }
 
 impl Throttler {
-    /// A limit of `bytes_per_second`, at least 1, from monotonic time `now_ns` on.
-    pub(crate) fn new(bytes_per_second: f64, now_ns: u64) -> Self {
-        Self { bytes_per_second: bytes_per_second.max(1.0), free_ns: now_ns }
+    /// A task's part in `limit`, which allows `bytes_per_second`, at least 1.
+    pub(crate) fn new(limit: SharedRate, bytes_per_second: f64) -> Self {
+        Self { limit, bytes_per_second, free_ns: 0 }
     }
 
     /// Counts bytes that were read or written. What was not used before is not made up for.
     pub(crate) fn count(&mut self, bytes: usize, now_ns: u64) {
-        if self.bytes_per_second < ANY_RATE {
-            let takes = Duration::try_from_secs_f64(bytes as f64 / self.bytes_per_second);
-            let takes_ns = takes.map_or(u128::MAX, |takes| takes.as_nanos());
-            let takes_ns = u64::try_from(takes_ns).unwrap_or(u64::MAX);
-            self.free_ns = self.free_ns.max(now_ns).saturating_add(takes_ns);
-        }
+        self.free_ns = self.limit.reserve(bytes, self.bytes_per_second, now_ns).end;
     }
 
     /// How long to wait at `now_ns`, or `None` if the I/O so far is within the limit.
@@ -43,7 +38,7 @@ mod tests {
 
     #[test]
     fn bytes_are_spread_over_time_and_idleness_is_not_saved_up() {
-        let mut throttler = Throttler::new(1_000.0, 5);
+        let mut throttler = Throttler::new(SharedRate::default(), 1_000.0);
         assert_eq!(throttler.wait(5), None);
         throttler.count(500, 5);
         assert_eq!(throttler.wait(5), Some(Duration::from_millis(500)));
@@ -57,7 +52,7 @@ mod tests {
     #[test]
     fn no_rate_stops_the_clock() {
         for (rate, some) in [(f64::MAX, false), (1e15, false), (0.0, true), (-1.0, true)] {
-            let mut throttler = Throttler::new(rate, 0);
+            let mut throttler = Throttler::new(SharedRate::default(), rate);
             throttler.count(usize::MAX, 0);
             assert_eq!(throttler.wait(0).is_some(), some, "{rate}");
         }

@@ -21,7 +21,11 @@ use std::{
 
 use crate::{
     error::{Error, Kind, Result},
-    io::{Disk, Env, sticky::StickyDisk},
+    io::{
+        Disk, Env,
+        rates::{SharedRate, Traffic},
+        sticky::StickyDisk,
+    },
     log::{
         format::{
             durable_end::{self, Checkpoint},
@@ -90,7 +94,7 @@ impl<E: Env> Transfer<E> {
             segments: RefCell::default(),
             cancelled: Cell::new(false),
             priority: Cell::new(Priority::Low),
-            throttler: RefCell::new(Throttler::new(f64::MAX, 0)),
+            throttler: RefCell::new(Throttler::new(SharedRate::default(), f64::MAX)),
         };
         let log = &transfer.log;
         log.changed
@@ -148,7 +152,7 @@ impl<E: Env> Transfer<E> {
     /// The disks', and `Retry` once the copy is not wanted any more.
     pub async fn follow(&self, bytes_per_second: f64) -> Result<()> {
         *self.throttler.borrow_mut() =
-            Throttler::new(bytes_per_second, self.log.env.monotonic_ns());
+            Throttler::new(self.log.volume.rate_limit(Traffic::Moves), bytes_per_second);
         self.copy_segments().await?;
         self.priority.set(Priority::High);
         Ok(())

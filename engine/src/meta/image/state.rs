@@ -38,6 +38,8 @@ pub struct State {
     tolerates_conflicts: bool,
     /// The highest protocol level that a plan may raise a cluster to, and the node that limits it.
     supported_level: Option<(u16, NodeId)>,
+    /// The shard count of a single node. A cluster has the counts in its registrations.
+    own_shards: u16,
 }
 
 impl State {
@@ -52,7 +54,16 @@ impl State {
             settles_later: false,
             tolerates_conflicts: false,
             supported_level: None,
+            own_shards: 1,
         }
+    }
+
+    pub(in crate::meta) fn set_own_shards(&mut self, shards: u16) {
+        self.own_shards = shards;
+    }
+
+    pub(in crate::meta) fn own_shards(&self) -> u16 {
+        self.own_shards
     }
 
     pub(crate) fn set_supported_level(&mut self, supported: Option<(u16, NodeId)>) {

@@ -1,12 +1,16 @@
 //! Chooses the replicas of new partitions, and checks those that a client has chosen.
 
-use super::command::Refusal;
+use super::{command::Refusal, plan::NewId, shard_balance::ShardLoads};
 use crate::{
+    limits::{PLACEMENT_COUNTED_PARTITIONS_MAX, PLACEMENT_FEW_PARTITIONS, PLACEMENT_IDS_PER_SHARD},
     meta::{
-        image::Image,
+        image::{Image, state::State},
         records::partition::{PartitionState, Replicas},
     },
-    types::{LeaderEpoch, NodeId},
+    types::{
+        LeaderEpoch, NodeId, TopicId,
+        owner::{owner_in_cluster, owner_of},
+    },
 };
 
 /// Checks that there are enough registered brokers, with Kafka's messages.
@@ -35,10 +39,76 @@ pub(super) fn check_replication_factor(image: &Image, factor: i16) -> Result<usi
     Err(Refusal::InvalidReplicationFactor(message))
 }
 
+impl State {
+    /// `count` new partitions of the topic `id`, which may exist already. They are spread over the
+    /// brokers, their racks and their shards.
+    pub(super) fn place(
+        &self,
+        id: TopicId,
+        count: usize,
+        factor: i16,
+    ) -> Result<Vec<PartitionState>, Refusal> {
+        let (image, mut loads) = (self.image(), self.idle_shards());
+        if !image.is_replicated() || loads.most_shards() == 1 {
+            return go_round_brokers(image, count, factor);
+        }
+        let existing = image.topic_by_id(id).map_or(&[][..], |topic| &topic.partitions);
+        loads.add(id, 0, existing);
+        // A few added partitions have little to exchange, so the round may start at any broker.
+        let has_choice = !existing.is_empty() && count <= PLACEMENT_FEW_PARTITIONS;
+        let later_starts =
+            if has_choice { image.usable_broker_count().saturating_sub(1) } else { 0 };
+        let round = go_round_brokers(image, count + later_starts, factor)?;
+        let placements = round.windows(count.max(1)).map(|partitions| {
+            let (mut loads, mut partitions) = (loads.clone(), partitions.to_vec());
+            loads.add_evenly(id, existing.len(), &mut partitions);
+            (loads.leader_imbalance(), partitions)
+        });
+        Ok(placements.min_by_key(|it| it.0).map(|it| it.1).unwrap_or_default())
+    }
+
+    /// The ID for a new topic that puts its `partitions` on the least loaded shards: `drawn`, or
+    /// another that `new_id` draws. Any ID keeps the spread of [`State::place`].
+    pub(super) fn choose_topic_id(
+        &self,
+        drawn: TopicId,
+        partitions: &[PartitionState],
+        new_id: &mut NewId<'_>,
+    ) -> Result<TopicId, Refusal> {
+        let (image, mut loads) = (self.image(), self.idle_shards());
+        if loads.most_shards() == 1
+            || partitions.len() > PLACEMENT_FEW_PARTITIONS
+            || !(1..=PLACEMENT_COUNTED_PARTITIONS_MAX).contains(&image.partition_count())
+        {
+            return Ok(drawn);
+        }
+        image.topics().for_each(|topic| loads.add(topic.id, 0, &topic.partitions));
+        let mut best = (loads.under(drawn, partitions), drawn);
+        for _ in 0..PLACEMENT_IDS_PER_SHARD * loads.most_shards() {
+            let id = new_id(self)?;
+            let load = loads.under(id, partitions);
+            if load < best.0 {
+                best = (load, id);
+            }
+        }
+        Ok(best.1)
+    }
+
+    fn idle_shards(&self) -> ShardLoads {
+        let image = self.image();
+        match image.is_replicated() {
+            true => {
+                ShardLoads::new(image.brokers().map(|it| (it.node, it.shards)), owner_in_cluster)
+            }
+            false => ShardLoads::new([(image.node_id(), self.own_shards())].into_iter(), owner_of),
+        }
+    }
+}
+
 /// `count` new partitions. Leaders go round the unfenced brokers, continuing from the cluster's
 /// last partition. The followers shift in each round, so that a dead leader's partitions spread
 /// over all others. As in Kafka, a fenced broker gets a replica only if there are too few others.
-pub(super) fn place(
+fn go_round_brokers(
     image: &Image,
     count: usize,
     factor: i16,

@@ -53,7 +53,7 @@ impl State {
         }
         let (mut after, mut all, mut bytes) = (self.clone(), Vec::new(), 0);
         for (name, change) in changes {
-            let mut records = after.plan_mirror(name, change, new_id(&after)?)?;
+            let mut records = after.plan_mirror(name, change, new_id)?;
             // The metadata stays readable for older releases until its first mirror record.
             if !records.is_empty() && after.image().protocol_level() < MIRROR_LEVEL {
                 records.insert(0, MetaRecord::ProtocolLevel(MIRROR_LEVEL));
@@ -77,8 +77,9 @@ impl State {
         &self,
         name: &str,
         change: &MirrorChange,
-        new_id: TopicId,
+        new_id: &mut NewId<'_>,
     ) -> Result<Vec<MetaRecord>, Refusal> {
+        let id = new_id(self)?;
         let known = self.image().topic(name).and_then(|topic| self.image().mirror(topic.id));
         let with_source = |source| known.filter(|it| it.source.as_ref() == Some(source));
         match change {
@@ -97,11 +98,11 @@ impl State {
                     configs: configs.collect(),
                     ..NewTopic::with_defaults(name)
                 };
-                self.plan_mirrored_topic(&topic, begin_copy(source, *source_epoch)?, new_id)
+                self.plan_mirrored_topic(&topic, begin_copy(source, *source_epoch)?, id, new_id)
             }
             MirrorChange::Attach { source, source_epoch } => match with_source(source) {
                 Some(mirror) if mirror.state == Copying => Ok(Vec::new()),
-                _ => self.plan_attach(self.mirror_topic(name)?, source, *source_epoch, new_id),
+                _ => self.plan_attach(self.mirror_topic(name)?, source, *source_epoch, id),
             },
             MirrorChange::Seal => self.plan_step(name, Copying, Sealed, None),
             MirrorChange::Resume => self.plan_step(name, Sealed, Copying, None),
@@ -121,12 +122,14 @@ impl State {
         topic: &NewTopic,
         mirror: Mirror,
         id: TopicId,
+        new_id: &mut NewId<'_>,
     ) -> Result<Vec<MetaRecord>, Refusal> {
-        let mut records = self.plan_create(topic, id)?.records;
-        let [MetaRecord::TopicCreated { partitions, .. }] = &mut records[..] else {
+        let mut records = self.plan_create(topic, id, new_id)?.records;
+        let [MetaRecord::TopicCreated { partitions, id, .. }] = &mut records[..] else {
             unreachable!("one record creates a topic")
         };
         partitions.iter_mut().for_each(|state| state.leader_epoch = mirror.first_epoch);
+        let id = *id;
         records.push(MetaRecord::MirrorChanged { id, mirror });
         records.extend(self.leave_low_producer_ids(id));
         Ok(records)

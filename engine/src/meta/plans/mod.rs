@@ -15,4 +15,5 @@ mod reassignment;
 pub(super) mod restore;
 mod security;
 mod settings;
+mod shard_balance;
 pub(super) mod tier;

@@ -120,7 +120,7 @@ impl State {
             _ => new_id(self)?,
         };
         match command {
-            MetaCommand::CreateTopic(topic) => self.plan_create(topic, id),
+            MetaCommand::CreateTopic(topic) => self.plan_create(topic, id, new_id),
             MetaCommand::DeleteTopic(topic) => self.plan_delete(topic),
             MetaCommand::CreatePartitions { topic, count, assignments, validate_only } => {
                 self.plan_grow(topic, *count, assignments.as_deref(), *validate_only)
@@ -157,7 +157,13 @@ impl State {
         }
     }
 
-    pub(super) fn plan_create(&self, new: &NewTopic, id: TopicId) -> Result<Plan, Refusal> {
+    /// The topic gets the ID `id`, unless `new_id` draws one that puts it on less loaded shards.
+    pub(super) fn plan_create(
+        &self,
+        new: &NewTopic,
+        id: TopicId,
+        new_id: &mut NewId<'_>,
+    ) -> Result<Plan, Refusal> {
         name::check(&new.name).map_err(Refusal::InvalidTopic)?;
         if new.name == name::CLUSTER_METADATA {
             let message = format!("Creation of internal topic {} is prohibited.", new.name);
@@ -170,20 +176,26 @@ impl State {
             let message = format!("Topic '{}' collides with existing topic: {other}", new.name);
             return Err(Refusal::InvalidTopic(message));
         }
-        assert!(id != TopicId::NONE, "a topic has an id");
-        assert!(self.image().topic_by_id(id).is_none(), "a topic's id is new");
         let overrides = self.new_overrides(new)?;
         let count = self.new_partition_count(new)?;
         self.check_partition_limit(count)?;
         self.check_total(count)?;
-        let partitions = self.new_partitions(new, count)?;
+        let partitions = self.new_partitions(new, id, count)?;
+        let id = self.choose_topic_id(id, &partitions, new_id)?;
+        assert!(id != TopicId::NONE, "a topic has an id");
+        assert!(self.image().topic_by_id(id).is_none(), "a topic's id is new");
         let record = MetaRecord::TopicCreated { name: new.name.clone(), id, partitions, overrides };
         Ok(Plan::new(record, new.validate_only, PlanOutcome::Created(id)))
     }
 
-    fn new_partitions(&self, new: &NewTopic, count: usize) -> Result<Vec<PartitionState>, Refusal> {
+    fn new_partitions(
+        &self,
+        new: &NewTopic,
+        id: TopicId,
+        count: usize,
+    ) -> Result<Vec<PartitionState>, Refusal> {
         if new.assignments.is_empty() {
-            return assignment::place(self.image(), count, self.replication_factor(new));
+            return self.place(id, count, self.replication_factor(new));
         }
         let mut assignments: Vec<_> = new.assignments.iter().collect();
         assignments.sort_by_key(|(partition, _)| *partition);
@@ -316,7 +328,7 @@ impl State {
         self.check_total(added)?;
         let factor = topic.partitions.first().map_or(1, |it| it.replicas.len() - it.removing.len());
         let partitions = match assignments {
-            None => assignment::place(self.image(), added, i16::try_from(factor).unwrap_or(1))?,
+            None => self.place(topic.id, added, i16::try_from(factor).unwrap_or(1))?,
             Some(assignments) if assignments.len() == added => {
                 let assign = |nodes: &Vec<NodeId>| assignment::assign(self.image(), nodes, factor);
                 assignments.iter().map(assign).collect::<Result<_, _>>()?

@@ -2,7 +2,7 @@
 //!
 //! Repeating a step does nothing, so another broker can continue a restore.
 
-use super::{assignment, command::Refusal, plan::invalid};
+use super::{command::Refusal, plan::invalid};
 use crate::{
     config::{NodeStates, Overrides, TIER_RESTORE, TopicConfig},
     limits::{PARTITIONS_MAX, RESTORE_PRODUCER_ID_JUMP},
@@ -180,7 +180,7 @@ impl State {
         }
         let factor = topic.replication_factor.min(image.usable_broker_count()).max(1);
         let factor = i16::try_from(factor).unwrap_or(i16::MAX);
-        let mut partitions = assignment::place(image, topic.partitions, factor)?;
+        let mut partitions = self.place(topic.id, topic.partitions, factor)?;
         assert!(topic.leader_epoch.0 > 0, "a restored topic starts above its saved epochs");
         partitions.iter_mut().for_each(|state| state.leader_epoch = topic.leader_epoch);
         let (name, overrides) = (topic.name.clone(), self.restored_overrides(topic)?);

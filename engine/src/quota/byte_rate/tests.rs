@@ -25,10 +25,10 @@ fn simulate(key: Key, connections: usize, bytes: f64, seconds: usize) -> Vec<f64
     let mut ready_ms = vec![START_MS; connections];
     let mut passed = vec![0.0; seconds];
     for (tick, now_ms) in (START_MS..).take(seconds * 1_000).enumerate() {
-        if u128::from(now_ms).is_multiple_of(QUOTA_BROADCAST_INTERVAL.as_millis()) {
-            let [first, second] = shards.each_mut().map(Clients::take_untold);
-            shards[0].learn(&second, now_ms);
-            shards[1].learn(&first, now_ms);
+        if u128::from(now_ms).is_multiple_of(QUOTA_BROADCAST_INTERVAL.as_millis() / 2) {
+            let (sums, report) = (shards[0].take_untold(), shards[1].take_report());
+            shards[0].collect(&report, now_ms);
+            shards[1].learn_sums(&sums, now_ms);
         }
         for (at, ready_ms) in ready_ms.iter_mut().enumerate().filter(|(_, ms)| **ms <= now_ms) {
             let shard = &mut shards[at % 2];

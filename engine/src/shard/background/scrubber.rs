@@ -16,7 +16,7 @@ use crate::{
 
 impl<E: Env> Shard<E> {
     /// Scrubs all logs at `bytes_per_second` at most, with `interval` between two rounds, until the
-    /// shard stops.
+    /// shard stops. The rate covers all shards with the same [`crate::shard::ShardSetup::rates`].
     pub async fn run_scrubber(self, interval: Duration, bytes_per_second: f64) {
         let mut pause = interval.min(SCRUB_FIRST_AFTER);
         while race(self.stopped(), self.env().sleep(pause)).await.is_none() {

@@ -2,17 +2,21 @@
 
 pub(super) mod at_start;
 pub(super) mod log_directory;
-pub(super) mod owner;
 
 use std::{
     cell::{Cell, Ref, RefCell},
     rc::Rc,
     sync::Arc,
+    time::Duration,
 };
 
 use self::{at_start::AtStart, log_directory::LogDirectory};
 use crate::{
-    io::{Env, buf::Pool},
+    io::{
+        Env,
+        buf::Pool,
+        rates::{NodeRates, Traffic},
+    },
     meta::{Directory, Image},
     shard::{messaging::postbox::Postbox, sync::signal::Signal, values::activity::Activity},
     types::{ShardId, TopicPartition},
@@ -29,6 +33,7 @@ pub(super) struct Context<E: Env> {
     image: RefCell<Arc<Image>>,
     stop: Signal,
     activity: Cell<Activity>,
+    rates: NodeRates,
 }
 
 impl<E: Env> Context<E> {
@@ -43,8 +48,27 @@ impl<E: Env> Context<E> {
     ) -> Self {
         assert!(!directories.is_empty(), "there is a disk");
         let (at_start, image) = (AtStart::new(absent, &image), RefCell::new(image));
-        let (stop, activity) = Default::default();
-        Self { id, env, pool, postbox, directories, at_start, image, stop, activity }
+        let (stop, activity, rates) = Default::default();
+        Self { id, env, pool, postbox, directories, at_start, image, stop, activity, rates }
+    }
+
+    /// Makes the background transfers of this shard and its disks count against `rates`.
+    pub(super) fn sharing(self, rates: NodeRates) -> Self {
+        self.directories.iter().for_each(|it| it.volume.share_rates(rates.clone()));
+        Self { rates, ..self }
+    }
+
+    /// Waits for the turn of `bytes` within the node's limit on this kind of traffic.
+    pub(super) async fn pace(&self, traffic: Traffic, bytes: usize, bytes_per_second: u64) {
+        let now_ns = self.env.monotonic_ns();
+        let turn_ns = self.rates.of(traffic).reserve(bytes, bytes_per_second as f64, now_ns);
+        if turn_ns.start > now_ns {
+            self.env.sleep(Duration::from_nanos(turn_ns.start - now_ns)).await;
+        }
+    }
+
+    pub(super) fn rates(&self) -> &NodeRates {
+        &self.rates
     }
 
     pub(super) fn id(&self) -> ShardId {

@@ -1,6 +1,6 @@
 //! Applies metadata images: opens, reconfigures and deletes the partitions of this shard.
 //!
-//! Images are applied one at a time, in order. Each shard reports its progress to the others, so
+//! Images are applied one at a time, in order. The shards learn each other's progress, so
 //! CreateTopics is answered only after every owner serves the topic. All shards apply the deletions
 //! of an image before any applies its creations, because a new topic may reuse the directory name
 //! of a deleted one.
@@ -28,21 +28,16 @@ use crate::{
         Shard,
         lifecycle::{
             moving::Move,
+            progress::Progress,
             recovered::{Recovered, truncation},
         },
         messaging::frame::Header,
         partition::{Partition, role::Role, settings},
         replication::TableChanges,
-        sync::{join::Join, signal::Signal},
+        sync::join::Join,
     },
     types::{LeaderEpoch, Offset, ShardId, TopicPartition},
 };
-
-/// The image version that each shard has reached, and the tasks that wait for the lowest to rise.
-struct Progress {
-    versions: RefCell<Vec<u64>>,
-    waiting: RefCell<Vec<Rc<Signal>>>,
-}
 
 /// What changes the partition table; one at a time.
 pub(in crate::shard) enum Work<E: Env> {
@@ -72,43 +67,12 @@ pub(in crate::shard) struct Applied<E: Env> {
 }
 
 impl<E: Env> Applied<E> {
-    pub(in crate::shard) fn new(shards: u16) -> Self {
+    pub(in crate::shard) fn new(id: ShardId, shards: u16) -> Self {
         Self {
-            retired: Progress::new(shards),
-            served: Progress::new(shards),
+            retired: Progress::new(id, shards, |shard, version| Header::Retired { shard, version }),
+            served: Progress::new(id, shards, |shard, version| Header::Applied { shard, version }),
             queue: RefCell::default(),
             running: Cell::new(false),
-        }
-    }
-}
-
-impl Progress {
-    fn new(shards: u16) -> Self {
-        let versions = RefCell::new(vec![0; usize::from(shards)]);
-        Self { versions, waiting: RefCell::default() }
-    }
-
-    fn set(&self, shard: ShardId, version: u64) {
-        let mut versions = self.versions.borrow_mut();
-        let known = &mut versions[usize::from(shard.0)];
-        *known = version.max(*known);
-        drop(versions);
-        for signal in self.waiting.take() {
-            signal.fire();
-        }
-    }
-
-    fn of(&self, shard: ShardId) -> u64 {
-        self.versions.borrow()[usize::from(shard.0)]
-    }
-
-    /// Completes when no shard is behind `version`.
-    async fn everywhere(&self, version: u64) {
-        while self.versions.borrow().iter().any(|reached| *reached < version) {
-            let signal = Rc::<Signal>::default();
-            self.waiting.borrow_mut().retain(|it| Rc::strong_count(it) > 1);
-            self.waiting.borrow_mut().push(signal.clone());
-            signal.wait().await;
         }
     }
 }
@@ -120,11 +84,11 @@ impl<E: Env> Shard<E> {
     }
 
     pub(in crate::shard) fn other_retired(&self, shard: ShardId, version: u64) {
-        self.inner.applied.retired.set(shard, version);
+        self.inner.applied.retired.receive(self.postbox(), shard, version);
     }
 
     pub(in crate::shard) fn other_applied(&self, shard: ShardId, version: u64) {
-        self.inner.applied.served.set(shard, version);
+        self.inner.applied.served.receive(self.postbox(), shard, version);
     }
 
     /// Takes a new image. The roles of the open replicas follow it at once.
@@ -207,8 +171,7 @@ impl<E: Env> Shard<E> {
             self.retire(topic).await;
         }
         let version = image.version();
-        self.inner.applied.retired.set(self.id(), version);
-        self.postbox().broadcast(&Header::Retired { shard: self.id().0, version });
+        self.inner.applied.retired.reach(self.postbox(), version);
         // Logs obey this setting of the broker beside those of their topic.
         let expiration_ms = |image: &Image| image.config().producer_id_expiration_ms;
         let all =
@@ -228,8 +191,7 @@ impl<E: Env> Shard<E> {
         }
         let outcome = self.open_together(unopened).await;
         self.admit_waiting_followers();
-        self.inner.applied.served.set(self.id(), version);
-        self.postbox().broadcast(&Header::Applied { shard: self.id().0, version });
+        self.inner.applied.served.reach(self.postbox(), version);
         outcome
     }
 
@@ -397,7 +359,7 @@ impl<E: Env> Shard<E> {
 
     /// Whether the first image is still being applied.
     fn is_starting(&self) -> bool {
-        self.inner.applied.served.of(self.id()) == 0
+        self.inner.applied.served.own() == 0
     }
 
     /// Completes when all shards have carried out the deletions of the image being applied, and all
@@ -409,7 +371,7 @@ impl<E: Env> Shard<E> {
         if self.is_starting() {
             return;
         }
-        let retired = || applied.retired.everywhere(applied.retired.of(self.id()));
+        let retired = || applied.retired.everywhere(applied.retired.own());
         while race(retired(), self.env().sleep(HEARTBEAT_INTERVAL)).await.is_none() {
             self.repair_all().await;
         }
@@ -426,7 +388,7 @@ impl<E: Env> TableChanges for Shard<E> {
     }
 
     fn applied_version(&self) -> u64 {
-        self.inner.applied.served.of(self.id())
+        self.inner.applied.served.own()
     }
 }
 

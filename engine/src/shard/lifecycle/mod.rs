@@ -6,6 +6,7 @@ pub(super) mod deletion;
 mod events;
 pub(super) mod images;
 pub(super) mod moving;
+mod progress;
 pub(super) mod recovered;
 mod reopen;
 mod repair;

@@ -99,14 +99,16 @@ pub enum Header {
         /// The sender.
         shard: u16,
     },
-    /// The sender has given up what the metadata image of this version deletes.
+    /// The sender has given up what the metadata image of this version deletes. If the sender is
+    /// the first shard, all shards have.
     Retired {
         /// The sender.
         shard: u16,
         /// The version.
         version: u64,
     },
-    /// The sender has applied the metadata image of this version.
+    /// The sender has applied the metadata image of this version. If the sender is the first shard,
+    /// all shards have.
     Applied {
         /// The sender.
         shard: u16,

@@ -80,7 +80,8 @@ pub enum ShardMessage {
         /// The response.
         response: Envelope,
     },
-    /// What clients with quotas have used on another shard.
+    /// What clients with quotas have used: on one shard if it goes to the first shard, and on all
+    /// shards if it comes from there.
     Usage(Arc<[Usage]>),
     /// Drain, flush, close and end, from the control thread.
     Stop,

@@ -24,6 +24,10 @@ use crate::{
     types::ShardId,
 };
 
+/// The shard that collects what all shards must know, and passes it on. If each shard told all
+/// others, the messages would grow with the square of the shards.
+pub(in crate::shard) const COLLECTOR: ShardId = ShardId(0);
+
 /// The requester of an outstanding request.
 pub(in crate::shard) enum Waiter {
     Produce(Slot<Produced>),
@@ -93,6 +97,13 @@ impl<E: Env> Postbox<E> {
         self.others().for_each(|other| self.post(other, header, Chain::new()));
     }
 
+    /// Sends a message that has no response, and waits for space in the queue.
+    pub(in crate::shard) async fn send(&self, to: ShardId, message: ShardMessage) {
+        self.count_hop();
+        // A shard that has ended needs no message.
+        let _ = self.outlet.send(to, message).await;
+    }
+
     /// Sends a message to each other shard whose queue has space for it.
     pub(in crate::shard) fn offer_to_all(&self, message: impl Fn() -> ShardMessage) {
         for other in self.others() {
@@ -104,11 +115,6 @@ impl<E: Env> Postbox<E> {
     fn others(&self) -> impl Iterator<Item = ShardId> {
         let count = self.outbox.borrow().len();
         (0..).map(ShardId).take(count).filter(|other| *other != self.id)
-    }
-
-    /// The number of shards.
-    pub(in crate::shard) fn shards(&self) -> u64 {
-        self.outbox.borrow().len() as u64
     }
 
     pub(in crate::shard) fn count_hop(&self) {

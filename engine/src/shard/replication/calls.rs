@@ -1,15 +1,18 @@
 //! Requests to the shards of other nodes. They share the replication links.
+//!
+//! A shard sends all its calls for a node to the shard with its own number, which forwards them to
+//! the partition's owner. Links to the owners themselves would connect every pair of shards.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::Upstream;
 use crate::{
+    coordination::record::Reader,
     io::Env,
     limits::{REPLICATION_READ_BYTES, TRANSACTION_REQUESTS_PER_LINK},
-    peer::replication::ToLeader,
+    peer::replication::{CALL_FORWARDING_LEVEL, ToLeader},
     shard::{
         Shard,
-        context::owner::owner_in_cluster,
         delivery::letter_write::WriteLetters,
         failure::Failure,
         requests::Request,
@@ -19,7 +22,7 @@ use crate::{
         transactions::peer::PeerRequest,
         values::produce::Permit,
     },
-    types::{NodeId, TopicPartition},
+    types::{NodeId, TopicPartition, owner::owner_in_cluster},
 };
 
 /// The encoded response to a call, which only its caller interprets.
@@ -33,19 +36,26 @@ pub(super) enum Incoming {
 }
 
 impl Incoming {
-    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+    /// The partition whose leader is asked, which follows the kind, and the call.
+    pub(super) fn decode(bytes: &[u8]) -> Option<(TopicPartition, Self)> {
+        let target = Reader::new(bytes.get(size_of::<i16>()..)?).partition().ok()?;
         PeerRequest::decode(bytes)
             .map(Self::Transaction)
             .or_else(|_| StateRequest::decode(bytes).map(Self::ShareState))
             .or_else(|_| WriteLetters::decode(bytes).map(Self::DeadLetters))
             .ok()
+            .map(|call| (target, call))
     }
+}
 
-    pub(super) async fn serve<E: Env>(self, shard: &Shard<E>) -> Response {
+impl<E: Env> Request<E> for Incoming {
+    type Response = Response;
+
+    async fn serve(self, shard: Shard<E>) -> Response {
         match self {
             Self::Transaction((to, it)) => shard.serve_peer(to, it).await.map(Permit::encode),
-            Self::ShareState(request) => Ok(request.serve(shard.clone()).await.encode()),
-            Self::DeadLetters(request) => request.serve(shard.clone()).await.map(|()| Vec::new()),
+            Self::ShareState(request) => Ok(request.serve(shard).await.encode()),
+            Self::DeadLetters(request) => request.serve(shard).await.map(|()| Vec::new()),
         }
     }
 }
@@ -118,7 +128,11 @@ impl<E: Env> RemoteLeaders for Shard<E> {
         let leader = self.leader_of(id).and_then(|leader| image.broker(leader));
         let leader = leader.filter(|_| image.supports_transactions()).ok_or(Failure::NotOwner)?;
         assert_ne!(leader.node, image.node_id(), "a node has no link to itself");
-        let key = (leader.peer_address.clone(), owner_in_cluster(id, leader.shards).0);
+        let number = match image.protocol_level() >= CALL_FORWARDING_LEVEL {
+            true => self.id().0 % leader.shards,
+            false => owner_in_cluster(id, leader.shards).0,
+        };
+        let key = (leader.peer_address.clone(), number);
         let start = || Upstream::start(self, key.clone());
         let upstreams = &self.replicator().upstreams;
         upstreams.borrow_mut().entry(key.clone()).or_insert_with(start).call(request, join.slot(0));

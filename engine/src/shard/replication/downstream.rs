@@ -189,7 +189,7 @@ impl<E: Env> Downstream<E> {
         if bytes > payload.len() || self.calls.get() >= TRANSACTION_REQUESTS_PER_LINK {
             return false;
         }
-        let Some(request) = Incoming::decode(&payload.sub(0..bytes).to_vec()) else {
+        let Some((target, request)) = Incoming::decode(&payload.sub(0..bytes).to_vec()) else {
             return false;
         };
         *payload = payload.sub(bytes..payload.len());
@@ -197,7 +197,8 @@ impl<E: Env> Downstream<E> {
         let link = self.clone();
         self.shard.env().spawn(async move {
             let is_transaction = matches!(request, Incoming::Transaction(_));
-            let reply = request.serve(&link.shard).await;
+            let reply = link.shard.ask(link.shard.owner(target), request).await;
+            let reply = reply.unwrap_or(Err(Failure::NotOwner));
             link.calls.update(|calls| calls - 1);
             if !is_transaction || link.shard.image().protocol_level() >= RESPONSE_LEVEL {
                 return link.respond(call, reply);
@@ -353,8 +354,11 @@ impl<E: Env> Downstream<E> {
             if is_gaining && partition.ask_leader(|it| it.is_in_isr(feed.follower())) == Some(false)
             {
                 let rate = self.shard.image().config().cluster.catch_up_bytes_per_second;
-                let share = rate as f64 / f64::from(self.shard.count());
-                self.shard.env().sleep(Duration::from_secs_f64(batches.len() as f64 / share)).await;
+                let (env, rates) = (self.shard.env(), self.shard.inner.context.rates());
+                let now_ns = env.monotonic_ns();
+                let turn_ns =
+                    rates.catch_up(feed.follower()).reserve(batches.len(), rate as f64, now_ns);
+                env.sleep(Duration::from_nanos(turn_ns.end - now_ns)).await;
             }
         }
     }

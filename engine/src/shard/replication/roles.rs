@@ -13,11 +13,10 @@ use crate::{
     replica::{Assignment, Leader},
     shard::{
         Shard,
-        context::owner::owner_in_cluster,
         partition::{Partition, role::Role},
     },
     txn::TRANSACTION_STATE_TOPIC,
-    types::TopicPartition,
+    types::{TopicPartition, owner::owner_in_cluster},
 };
 
 const COORDINATOR_TOPICS: [&str; 2] = [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC];

@@ -120,7 +120,8 @@ impl<E: Env> Shard<E> {
         assert!(id.0 < count, "a shard is one of those there are");
         let groups = groups::Coordinators::new(setup.groups, pool.budget_bytes());
         let postbox = Postbox::new(id, count, env.clone(), outlet);
-        let context = Rc::new(Context::new(id, env, pool, postbox, directories, absent, image));
+        let context = Context::new(id, env, pool, postbox, directories, absent, image);
+        let context = Rc::new(context.sharing(setup.rates));
         let partitions = Table::new(context.clone());
         let unopened = Rc::new(Unopened::new(setup.offline));
         let deliveries = Deliveries::new(context.clone(), partitions.clone(), unopened.clone());
@@ -136,7 +137,7 @@ impl<E: Env> Shard<E> {
             replicator: OnceCell::new(),
             partition_list: RefCell::default(),
             previous_run: Cell::new(0),
-            applied: Applied::new(count),
+            applied: Applied::new(id, count),
             moves: Moves::default(),
             leftovers: RefCell::default(),
             recovered: Cell::default(),

@@ -44,6 +44,7 @@ fn start_on(
         image: image(topics),
         groups: group::Settings::default(),
         quotas: crate::quota::Settings::default(),
+        rates: crate::io::rates::NodeRates::default(),
     };
     sim.block_on(Shard::start_with(setup, mesh, None))
 }

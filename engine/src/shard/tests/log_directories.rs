@@ -123,6 +123,7 @@ impl Node {
             image: self.image(),
             groups: group::Settings::default(),
             quotas: crate::quota::Settings::default(),
+            rates: crate::io::rates::NodeRates::default(),
         }))
     }
 

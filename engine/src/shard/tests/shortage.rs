@@ -108,6 +108,7 @@ fn shard_in(sim: &Sim) -> Shard<FakeEnv> {
         image: Arc::new(Image::empty()),
         groups: group::Settings::default(),
         quotas: crate::quota::Settings::default(),
+        rates: crate::io::rates::NodeRates::default(),
     };
     let shard = Shard::without_partitions(setup, Outlet::Mesh(lone_mesh()));
     shard.end_with_its_tasks();

@@ -11,7 +11,7 @@ use std::{
 
 use crate::{
     error::{Error, Kind, Result},
-    io::{Env, bucket::Bucket, oneshot},
+    io::{Env, bucket::Bucket, oneshot, rates::Traffic},
     limits::{
         TIER_BACKOFF_MAX_INTERVALS, TIER_BLOCK_BYTES, TIER_CHECK_INTERVAL, TIER_LATE_PAGING_RANGES,
         TIER_PAGE_RANGES, TIER_PARTS_IN_FLIGHT, TIER_READER_PAUSE_INTERVALS, TIER_REQUESTS_AT_ONCE,
@@ -24,7 +24,7 @@ use crate::{
             Partition,
             remote::{
                 Remote,
-                shared::{Access, Pacer, RemoteShared, Task},
+                shared::{Access, RemoteShared, Task},
             },
             table::Table,
         },
@@ -157,7 +157,6 @@ pub(super) struct Worker<E: Env> {
     claims: Rc<Permits>,
     uploads: Rc<Permits>,
     parts: Rc<Permits>,
-    copy_pacer: Pacer,
     place: u64,
     phase: Cell<Phase>,
     /// What a log was started from without a claim, until it serves. The bucket may move on faster
@@ -188,7 +187,6 @@ impl<E: Env> Worker<E> {
             claims,
             uploads,
             parts,
-            copy_pacer: Pacer::default(),
             place,
             phase: Cell::new(Phase::Running),
             pinned: RefCell::default(),
@@ -313,10 +311,10 @@ impl<E: Env> Worker<E> {
         self.parts.acquire().await
     }
 
-    /// Waits until this shard's share of the upload rate allows `bytes` more, and counts them.
+    /// Waits until the node's upload rate allows `bytes` more, and counts them.
     pub(super) async fn pace_upload(&self, bytes: usize) {
         let rate = self.image().config().tier().map_or(u64::MAX, |it| it.copy_bytes_per_second);
-        self.copy_pacer.wait(self.env(), bytes, rate / self.context.postbox().shards()).await;
+        self.context.pace(Traffic::Uploads, bytes, rate).await;
     }
 
     pub(super) fn count_upload(&self, bytes: u64) {

@@ -190,7 +190,7 @@ impl Broker {
         self.shard.image()
     }
 
-    /// This shard's part of `max.connections`.
+    /// An even part of `max.connections` for this shard. The broker limits only the node's total.
     #[must_use]
     pub fn connections_max(&self) -> usize {
         let all = self.image().config().max_connections;

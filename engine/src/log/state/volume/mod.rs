@@ -29,6 +29,7 @@ use crate::io::{
     cache_budget::{CacheAccount, CacheBudget},
     health::DiskHealth,
     meter::Metering,
+    rates::{NodeRates, SharedRate, Traffic},
     sticky::StickyDisk,
 };
 use cache::Cache;
@@ -73,10 +74,17 @@ struct Inner<E: Env> {
     reclaim: Reclaim,
     recovery_sync: RecoverySync,
     clock_guard: ClockGuard,
-    producer_count: ProducerCount,
+    limits: Limits,
     queues: Queues<E>,
     out_of_space_logs: Rc<Cell<usize>>,
     member: Member,
+}
+
+/// The limits that hold for all logs together.
+#[derive(Default)]
+struct Limits {
+    producer_count: ProducerCount,
+    rates: RefCell<NodeRates>,
 }
 
 /// What is set only on a cluster member.
@@ -131,7 +139,7 @@ impl<E: Env> Volume<E> {
             },
             reclaim: Reclaim::default(),
             recovery_sync: RecoverySync::default(),
-            producer_count: ProducerCount::default(),
+            limits: Limits::default(),
             queues: Queues {
                 flush: FlushQueue::new(),
                 periodic_checks: LogQueue::new(),
@@ -146,6 +154,15 @@ impl<E: Env> Volume<E> {
     /// Lets the volume create journals. [`crate::log::replay_journals`] must have run before.
     pub fn enable_journals(&self, options: JournalOptions) {
         assert!(self.inner.journals.options.set(options).is_ok(), "journals are enabled once");
+    }
+
+    /// Makes compaction, scrubbing and moves count against the limits of the whole node.
+    pub(crate) fn share_rates(&self, rates: NodeRates) {
+        self.inner.limits.rates.replace(rates);
+    }
+
+    pub(in crate::log) fn rate_limit(&self, traffic: Traffic) -> SharedRate {
+        self.inner.limits.rates.borrow().of(traffic).clone()
     }
 
     /// Makes the logs leave [`crate::io::Space::headroom_bytes`] free, as on a cluster member.
@@ -258,7 +275,7 @@ impl<E: Env> Volume<E> {
 
     /// The bound on producers remembered.
     pub(in crate::log) fn producer_count(&self) -> &ProducerCount {
-        &self.inner.producer_count
+        &self.inner.limits.producer_count
     }
 
     /// How many logs of the volume refuse appends for lack of space or descriptors.

@@ -210,7 +210,8 @@ impl<E: Env> Shard<E> {
             None => self.begin_copy(moving).await?,
         };
         self.admit(moving)?;
-        transfer.follow(self.move_rate()).await?;
+        let rate = self.image().config().alter_log_dirs_max_bytes_per_second;
+        transfer.follow(rate as f64).await?;
         if moving.is_behind() {
             return Ok(MoveStatus::Behind);
         }
@@ -233,12 +234,6 @@ impl<E: Env> Shard<E> {
         let begun = Rc::new(Transfer::begin(&partition.log(), &directory.volume, dir).await?);
         moving.transfer.replace(Some(begun.clone()));
         Ok(begun)
-    }
-
-    /// Bytes per second that the moves of this shard may copy.
-    fn move_rate(&self) -> f64 {
-        let all = self.image().config().alter_log_dirs_max_bytes_per_second;
-        all as f64 / f64::from(self.count())
     }
 
     /// The partition, as long as its move is wanted.

@@ -11,32 +11,13 @@ use std::{
 use super::cache::Cache;
 use crate::{
     error::{Error, Kind},
-    io::{Env, buf::Slice},
+    io::{Env, buf::Slice, rates::Traffic},
     log::Event,
     notice::{Level, RateLimit},
     shard::{context::Context, sync::signal::Signal, values::tier::TierActivity},
     tier::{Index, Manifest},
     types::{TierId, TierProblem, TopicPartition},
 };
-
-/// Spreads transfers over time.
-#[derive(Default)]
-pub(in crate::shard) struct Pacer {
-    free_ns: Cell<u64>,
-}
-
-impl Pacer {
-    /// Completes when `bytes` may be transferred at `bytes_per_second`.
-    pub(in crate::shard) async fn wait(&self, env: &impl Env, bytes: usize, bytes_per_second: u64) {
-        let now_ns = env.monotonic_ns();
-        let start_ns = self.free_ns.get().max(now_ns);
-        let cost_ns = (bytes as u64).saturating_mul(1_000_000_000) / bytes_per_second.max(1);
-        self.free_ns.set(start_ns.saturating_add(cost_ns));
-        if start_ns > now_ns {
-            env.sleep(Duration::from_nanos(start_ns - now_ns)).await;
-        }
-    }
-}
 
 /// Whether a broker may change the bucket (rule 8).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -70,7 +51,6 @@ pub(in crate::shard) struct RemoteShared<E: Env> {
     blocks: RefCell<Cache<Slice>>,
     indexes: RefCell<Cache<Rc<Index>>>,
     pages: RefCell<Cache<Rc<Manifest>>>,
-    fetch_pacer: Pacer,
     access: Cell<Access>,
     /// What keeps each [`Task`] from its work.
     problems: RefCell<[Option<(TierProblem, String)>; 3]>,
@@ -90,7 +70,6 @@ impl<E: Env> RemoteShared<E> {
             blocks: RefCell::default(),
             indexes: RefCell::default(),
             pages: RefCell::default(),
-            fetch_pacer: Pacer::default(),
             access: Cell::default(),
             problems: RefCell::default(),
             changed: Event::default(),
@@ -144,11 +123,11 @@ impl<E: Env> RemoteShared<E> {
         &self.changed
     }
 
-    /// Waits until this shard's share of the download rate allows `bytes` more.
+    /// Waits until the node's download rate allows `bytes` more.
     pub(super) async fn pace_download(&self, bytes: usize) {
         let context = &self.context;
         let rate = context.image().config().tier().map_or(u64::MAX, |it| it.fetch_bytes_per_second);
-        self.fetch_pacer.wait(context.env(), bytes, rate / context.postbox().shards()).await;
+        context.pace(Traffic::Downloads, bytes, rate).await;
     }
 
     /// Divides `bytes` among indexes, pages and blocks. A reader may `pause` between two reads.

@@ -2,10 +2,10 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use crate::types::{ShardId, TopicPartition};
+use super::{ShardId, TopicPartition};
 
 /// The shard that owns `partition` on a single node with `count` shards.
-pub(in crate::shard) fn owner_of(partition: TopicPartition, count: u16) -> ShardId {
+pub(crate) fn owner_of(partition: TopicPartition, count: u16) -> ShardId {
     let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(partition.topic.0);
     let index = u64::from(partition.partition.0.unsigned_abs());
     assert!(count > 0, "there is a shard");
@@ -16,7 +16,7 @@ pub(in crate::shard) fn owner_of(partition: TopicPartition, count: u16) -> Shard
 /// The shard that owns `partition` on a cluster member with `count` shards. Other nodes compute
 /// this too, so it is part of the peer protocol. The rounds over the shards shift by one each
 /// time that they come back into step with three brokers, which would otherwise each lead on only
-/// a third of 6 or 12 shards.
+/// a third of 6 or 12 shards. For other clusters, the controller's placement evens the shards out.
 #[must_use]
 pub fn owner_in_cluster(partition: TopicPartition, count: u16) -> ShardId {
     let [low, high, ..] = partition.topic.0;
