@@ -1,15 +1,14 @@
 //! Maps each partition to the shard that owns it.
 
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-
 use super::{ShardId, TopicPartition};
 
-/// The shard that owns `partition` on a single node with `count` shards.
+/// The shard that owns `partition` on a single node with `count` shards. Topic IDs are random, so
+/// they need no hash.
 pub(crate) fn owner_of(partition: TopicPartition, count: u16) -> ShardId {
-    let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(partition.topic.0);
+    let [low, high, ..] = partition.topic.0;
     let index = u64::from(partition.partition.0.unsigned_abs());
     assert!(count > 0, "there is a shard");
-    let shard = (hash % u64::from(count) + index) % u64::from(count);
+    let shard = (u64::from(u16::from_le_bytes([low, high])) + index) % u64::from(count);
     ShardId(u16::try_from(shard).expect("a shard number is below the count"))
 }
 

@@ -302,6 +302,10 @@ impl Sink for Encoder {
     }
 
     fn link(&mut self, payload: &Chain) {
+        // Otherwise each partition without records would cut the frame into one more piece.
+        if payload.is_empty() {
+            return;
+        }
         self.end_run();
         for slice in payload.slices() {
             self.chain.push(slice.clone());

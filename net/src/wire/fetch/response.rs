@@ -199,13 +199,14 @@ fn read_partition_header<'a>(
 
 impl Field for PartitionData<'_> {
     fn write<S: Sink>(&self, out: &mut S, version: i16) {
-        out.i32(self.index);
-        out.i16(self.error_code.code());
-        out.i64(self.high_watermark);
-        out.i64(self.last_stable_offset);
-        if version >= LOG_START_OFFSET_SINCE {
-            out.i64(self.log_start_offset);
-        }
+        // A response without a session has all partitions, so their fixed fields are one write.
+        let mut fixed = [0; 30];
+        fixed[..4].copy_from_slice(&self.index.to_be_bytes());
+        fixed[4..6].copy_from_slice(&self.error_code.code().to_be_bytes());
+        fixed[6..14].copy_from_slice(&self.high_watermark.to_be_bytes());
+        fixed[14..22].copy_from_slice(&self.last_stable_offset.to_be_bytes());
+        fixed[22..].copy_from_slice(&self.log_start_offset.to_be_bytes());
+        out.put(if version >= LOG_START_OFFSET_SINCE { &fixed } else { &fixed[..22] });
         match &self.aborted_transactions {
             Some(aborted) => aborted.write(out, version),
             None => out.length(None),
