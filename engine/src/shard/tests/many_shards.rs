@@ -99,8 +99,8 @@ fn all_shards_learn_a_clients_usage_with_a_few_messages_per_shard() {
         let node = Node::start(count);
         let before = node.messages();
         node.shards.iter().for_each(|it| _ = it.charge(&account, 64_000.0 / f64::from(count)));
-        node.sim.advance(limits::QUOTA_BROADCAST_INTERVAL);
-        node.sim.settle();
+        // Each step of the simulation takes a microsecond on top of the waits.
+        node.sim.advance(limits::QUOTA_BROADCAST_INTERVAL + Duration::from_millis(10));
         let mut alone = Clients::new(quota::Settings::default());
         let expected_ms =
             alone.delay_ms(&account, 64_000.0, node.sim.env().monotonic_ns() / 1_000_000);
