@@ -64,18 +64,17 @@ fn messages_between_shards_follow_their_formulas() {
         consumer
             .send(ApiKey::Fetch, 4, &long_poll("wide", &partitions, count.into()))
             .expect("sent");
-        messages.assert_sent(2 * remote, "a fetch that starts to wait");
+        messages.assert_sent(4 * remote, "a first fetch, which registers and reads");
         connect().produce("wide", 0, b"value").expect("acknowledged");
         consumer.receive().expect("the record ends the wait");
-        // The record takes two messages unless it is produced on its partition's shard, and one
-        // wakes the fetch unless that waits there.
-        let woken = messages.assert_sent_within(3 * remote..=3 * remote + 3, "a woken fetch");
+        // The record takes two messages unless it is produced on its partition's shard, and three
+        // wake the fetch and read unless that waits there.
+        let woken = messages.assert_sent_within(0..=5, "a woken fetch");
         println!(
             "1 node, {shards} shards: {} messages per change of the metadata, {:.2} per \
-             produced record, {} per record with a waiting consumer of all partitions",
+             produced record, {woken} per record with a waiting consumer of all partitions",
             4 * remote,
             per_round as f64 / records as f64,
-            2 * remote + woken,
         );
     }
 }
