@@ -26,7 +26,8 @@ fn upgraded_from(level: u8) -> Cluster {
     cluster
 }
 
-/// Rewrites the record of the level in the quorum's file, as `docs/format-peer.md` describes it.
+/// Rewrites the record of the level in the quorum's file, as `docs/design/format-peer.md` describes
+/// it.
 fn store_level(node: &Node, level: u8) {
     /// The record's length and type. Its version and the level follow.
     const RECORD: [u8; 6] = [6, 0, 0, 0, 18, 0];

@@ -209,7 +209,7 @@ impl Secured {
         features.lines().any(|it| it.contains("share.version") && it.contains("Level: 2"))
     }
 
-    /// Restarts one node after the other with `program`, as `docs/cluster.md` describes it.
+    /// Restarts one node after the other with `program`, as `docs/operations.md` describes it.
     fn restart(&mut self, ids: &[i32], program: &Path) {
         for &id in ids {
             self.restarts += 1;

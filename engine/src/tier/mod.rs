@@ -1,7 +1,7 @@
 //! What tiered storage keeps in a bucket, and the operations on it that need no partition.
 //!
-//! docs/format-bucket.md has the bytes, and docs/design/tiered-storage.md the safety rules that
-//! comments refer to by number. This module knows no shard and no clock.
+//! docs/design/format-bucket.md has the bytes, and docs/design/tiered-storage.md the safety rules
+//! that comments refer to by number. This module knows no shard and no clock.
 //!
 //! | part | contents |
 //! |---|---|

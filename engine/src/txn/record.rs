@@ -1,5 +1,6 @@
 //! The records of `__transaction_state`: Kafka's `TransactionLogKey` version 0 and
-//! `TransactionLogValue` version 1, with one tagged field of our own. docs/format.md has the bytes.
+//! `TransactionLogValue` version 1, with one tagged field of our own. docs/design/format.md has the
+//! bytes.
 
 use std::{collections::BTreeSet, sync::Arc};
 

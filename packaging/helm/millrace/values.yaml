@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains these values.
+# docs/reference/kubernetes.md explains these values.
 
 image:
   # No image is published. Build packaging/container/Dockerfile, and push it to your registry.

@@ -4,11 +4,6 @@ dev_cluster=$!
 eventually has_brokers 3
 run 'topics create --topic orders'
 printed 'ReplicationFactor: 3'
-inline 'millrace cluster health --wait'
-run 'cluster health --wait 2m'
-printed '"healthy":true'
-run 'topics describe --unavailable-partitions'
-inline 'topics elect-leaders --all-topic-partitions'
 kill "$dev_cluster"
 wait "$dev_cluster"
 
@@ -20,6 +15,7 @@ for id in 1 2 3; do
   serve "host-$id" "host-$id.properties"
 done
 eventually has_brokers 3 host1:9092
+inline 'millrace cluster health --wait'
 echo record | millrace produce --topic orders --bootstrap-server host2:9092
 has_records 1 orders --bootstrap-server host3:9092
 stop host-1 host-2 host-3

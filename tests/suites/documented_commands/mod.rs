@@ -16,20 +16,25 @@ use page::Page;
 
 use crate::cluster_shapes::sandbox::{self, Sandbox};
 
-const PAGES: [&str; 13] = [
+const PAGES: [&str; 18] = [
     "README.md",
-    "docs/acls.md",
-    "docs/cluster-changes.md",
     "docs/cluster.md",
+    "docs/durability.md",
+    "docs/known-issues.md",
     "docs/migration.md",
-    "docs/monitoring.md",
     "docs/operations.md",
     "docs/queues.md",
     "docs/recovery.md",
+    "docs/reference/acls.md",
+    "docs/reference/authentication.md",
+    "docs/reference/bucket.md",
+    "docs/reference/failures.md",
+    "docs/reference/mirror.md",
+    "docs/reference/monitoring.md",
+    "docs/reference/quorum.md",
+    "docs/reference/tools.md",
     "docs/security.md",
     "docs/tiered-storage.md",
-    "docs/tools.md",
-    "docs/transactions.md",
 ];
 
 const HOSTS: &str = "127.0.1.1 host1 ctl1\n127.0.1.2 host2 ctl2\n127.0.1.3 host3 ctl3\n\
@@ -123,13 +128,13 @@ fn the_quick_start() {
 #[test]
 #[ignore = "long: starts a secured node"]
 fn access_control() {
-    run_page("docs/acls.md");
+    run_page("docs/reference/acls.md");
 }
 
 #[test]
 #[ignore = "long: moves replicas between four nodes"]
-fn changing_a_cluster() {
-    run_page("docs/cluster-changes.md");
+fn operations() {
+    run_page("docs/operations.md");
 }
 
 #[test]
@@ -139,7 +144,7 @@ fn running_a_cluster() {
 }
 
 #[test]
-#[ignore = "long: moves topics between two nodes"]
+#[ignore = "long: imports topics, and moves them between two nodes"]
 fn migration() {
     run_page("docs/migration.md");
 }
@@ -147,13 +152,7 @@ fn migration() {
 #[test]
 #[ignore = "needs prometheus and curl"]
 fn monitoring() {
-    run_page("docs/monitoring.md");
-}
-
-#[test]
-#[ignore = "long: restarts a node often; needs a loop device and mkfs.ext4"]
-fn operations() {
-    run_page("docs/operations.md");
+    run_page("docs/reference/monitoring.md");
 }
 
 #[test]
@@ -162,7 +161,7 @@ fn queues() {
 }
 
 #[test]
-#[ignore = "long: rebuilds a quorum"]
+#[ignore = "long: rebuilds a quorum; needs a loop device and mkfs.ext4"]
 fn recovery() {
     run_page("docs/recovery.md");
 }
@@ -182,11 +181,11 @@ fn tiered_storage() {
 #[test]
 #[ignore = "long: runs every tool"]
 fn tools() {
-    run_page("docs/tools.md");
+    run_page("docs/reference/tools.md");
 }
 
 #[test]
 #[ignore = "long: the documented load runs for 10 s"]
 fn transactions() {
-    run_page("docs/transactions.md");
+    run_page("docs/durability.md");
 }

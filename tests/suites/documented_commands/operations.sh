@@ -1,46 +1,41 @@
 # shellcheck shell=bash
-serve node
-ready node
-seq 10 | millrace produce --topic orders
-run 'millrace log stats'
-printed 'orders-0'
-run '--to-offset N' 's/ N / 4 /'
-prints '^readers +orders +0 +4 ' millrace groups describe --group readers
-run '--before-offset N' 's/ N$/ 2/'
-has_records 8 orders
+for id in 1 2 3; do member "$id" broker,controller; done
+ready node-1 node-2 node-3
+eventually has_brokers 3
+millrace topics create --topic orders --partitions 4 --replication-factor 2
+seq 100 | millrace produce --topic orders
+inline 'millrace cluster health --wait'
+run 'cluster health --wait 2m'
+printed '"healthy":true'
+run 'topics describe --unavailable-partitions'
+inline 'topics elect-leaders --all-topic-partitions'
+
+inline 'cluster balance --topic orders --replication-factor 3'
+eventually prints 'ReplicationFactor: 3' millrace topics describe --topic orders
+
+member 4 broker
+eventually has_brokers 4
+run 'cluster balance --dry-run'
+eventually prints 'Replicas: [0-9,]*4' millrace topics describe --topic orders
+
+inline 'cluster balance --by bytes'
+printed 'PLANNED-SIZE'
+
+run 'plan.json'
+eventually prints 'Partition: 0.*Replicas: 3,2\s' millrace topics describe --topic orders
+
+inline 'millrace cluster drain --broker 2'
+millrace cluster drain --broker 2 --undo
+inline 'millrace cluster remove-voter --node 2'
+millrace cluster add-voter --node 2
+inline 'millrace configs describe --broker-defaults'
+
+run 'cluster decommission --broker 2'
+stop node-2
+eventually has_brokers 3
+inline 'cluster decommission --broker 2 --undo'
+has_records 100 orders
+
 run '--broker-logger 1'
 run 'retention.bytes='
 echo key:value | millrace produce --topic users --key-separator :
-# This node stands in for Kafka.
-run '--export > offsets.csv'
-stop node
-
-# A frozen copy. The directory mnt/data exists only as a file system of its own.
-truncate -s 1G disk
-mkfs.ext4 -q disk
-mkdir -p mnt/data backup
-mount -o loop disk mnt/data
-trap 'fsfreeze --unfreeze mnt/data 2> /dev/null || true' EXIT
-serve node --data-dir mnt/data/millrace
-ready node
-seq 5 | millrace produce --topic orders
-run 'fsfreeze --freeze' 's| /| |g'
-stop node
-inline 'millrace log verify /backup/millrace' 's| /| |'
-serve node --data-dir backup/millrace
-ready node
-has_records 5 orders
-stop node
-
-# Its segments have the format of Kafka's.
-mv millrace-data old-data
-for partition in orders-0 users-0; do
-  mkdir -p "kafka/$partition"
-  cp "old-data/$partition"/*.log "kafka/$partition"
-done
-run 'millrace log import' 's|/var/lib/kafka|kafka|'
-serve node
-ready node
-has_records 1 users
-run '--from-file offsets.csv'
-prints '^readers +orders +0 +4 ' millrace groups describe --group readers

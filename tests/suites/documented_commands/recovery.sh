@@ -1,4 +1,34 @@
 # shellcheck shell=bash
+# A single node
+serve node
+ready node
+seq 10 | millrace produce --topic orders
+run 'millrace log stats'
+printed 'orders-0'
+run '--to-offset N' 's/ N / 4 /'
+prints '^readers +orders +0 +4 ' millrace groups describe --group readers
+run '--before-offset N' 's/ N$/ 2/'
+has_records 8 orders
+stop node
+
+# A frozen copy. The directory mnt/data exists only as a file system of its own.
+truncate -s 1G disk
+mkfs.ext4 -q disk
+mkdir -p mnt/data backup
+mount -o loop disk mnt/data
+trap 'fsfreeze --unfreeze mnt/data 2> /dev/null || true' EXIT
+serve node --data-dir mnt/data/millrace
+ready node
+seq 5 | millrace produce --topic orders
+run 'fsfreeze --freeze' 's| /| |g'
+stop node
+inline 'millrace log verify /backup/millrace' 's| /| |'
+serve node --data-dir backup/millrace
+ready node
+has_records 5 orders
+stop node
+
+# A cluster
 for id in 1 2 3; do member "$id" broker,controller; done
 eventually has_brokers 3
 millrace topics create --topic orders --replication-factor 3

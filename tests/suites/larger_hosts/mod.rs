@@ -1,5 +1,6 @@
 //! Many shards and nodes on a small host: no record is lost, and links, threads, memory and
-//! messages follow the formulas in `docs/sizing.md`. With `--nocapture` the tests print the counts.
+//! messages follow the formulas in `docs/design/scaling.md`. With `--nocapture` the tests print the
+//! counts.
 
 mod cluster;
 mod counts;

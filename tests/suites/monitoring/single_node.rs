@@ -27,7 +27,8 @@ fn the_manual_lists_exactly_the_exported_metrics() {
     let folder = fresh_folder("tier");
     let (_broker, listener) =
         start_broker(&[("millrace.metrics.jmx.names", "true"), (TIER_URL, &bucket_url(&folder))]);
-    let manual = fs::read_to_string(in_repository("docs/monitoring.md")).expect("the manual");
+    let manual =
+        fs::read_to_string(in_repository("docs/reference/monitoring.md")).expect("the manual");
     let is_metric =
         |it: &&str| ["millrace_", "process_", "kafka_"].iter().any(|p| it.starts_with(p));
     let rows = manual.lines().filter_map(|line| line.strip_prefix("| ")?.split(" | ").next());

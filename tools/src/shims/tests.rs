@@ -223,7 +223,7 @@ fn every_tool_explains_itself() {
 
 #[test]
 fn the_docs_list_the_flags_that_are_refused_and_no_others() {
-    let page = include_str!("../../../docs/tools.md");
+    let page = include_str!("../../../docs/reference/tools.md");
     for tool in tools() {
         let own = format!("| `{}` |", tool.name);
         let exception = format!(" but `{}` |", tool.name);

@@ -1,5 +1,5 @@
-//! `docs/configuration.md`: its tables are written from the tables of settings, and a test keeps
-//! them so.
+//! `docs/reference/configuration.md`: its tables are written from the tables of settings, and a
+//! test keeps them so.
 
 #![expect(clippy::disallowed_methods, reason = "the document lies in the repository")]
 
@@ -13,7 +13,7 @@ use super::super::{
 const BEGIN: &str = "<!-- generated from the tables of engine::config -->\n";
 
 fn path() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/configuration.md")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/configuration.md")
 }
 
 fn shown(text: &str) -> String {
@@ -66,7 +66,7 @@ fn tables() -> String {
 /// With MILLRACE_TEST_WRITE_DOCS set, writes the tables instead of comparing them.
 #[test]
 fn the_documentation_is_current() {
-    let text = fs::read_to_string(path()).expect("docs/configuration.md is there");
+    let text = fs::read_to_string(path()).expect("docs/reference/configuration.md is there");
     let at = text.find(BEGIN).expect("it has the place of the tables");
     let (prose, found) = text.split_at(at);
     if std::env::var_os("MILLRACE_TEST_WRITE_DOCS").is_some() {

@@ -1,5 +1,6 @@
 //! The records of share groups. Key types 10 to 14 are Kafka's. Kafka keeps the state of
-//! share-partitions in another topic, so that key type is private. docs/format.md has the bytes.
+//! share-partitions in another topic, so that key type is private. docs/design/format.md has the
+//! bytes.
 
 use super::{EpochStarts, Snapshot, Token, call::Profile};
 use crate::{

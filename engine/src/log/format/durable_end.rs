@@ -1,7 +1,8 @@
 //! The `durable-end` file: a checkpoint of the log's durable end offset and start offset.
 //!
 //! The file has two slots of one block each. They are written alternately, and the newer valid one
-//! counts, so a torn write never destroys the previous checkpoint. docs/format.md has the bytes.
+//! counts, so a torn write never destroys the previous checkpoint. docs/design/format.md has the
+//! bytes.
 
 use super::frame::Format;
 use crate::{

@@ -1,5 +1,5 @@
 //! The files of a partition directory: their names, their encodings, and the scanner that validates
-//! a segment. docs/format.md describes the bytes.
+//! a segment. docs/design/format.md describes the bytes.
 //!
 //! Nothing here knows an open log, so recovery and the offline tools share this code.
 

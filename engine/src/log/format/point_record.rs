@@ -1,7 +1,7 @@
 //! The `.point` file: the recovery point of a segment that is not sealed yet.
 //!
 //! It holds everything that recovery would learn by scanning the segment up to some position: the
-//! seal record, the indexes and the producer state. docs/format.md has the bytes.
+//! seal record, the indexes and the producer state. docs/design/format.md has the bytes.
 
 use super::{
     frame::{FRAME_BYTES, Format},

@@ -1,7 +1,7 @@
 //! The `.seal` file: the record that a segment is complete, with the checksums of its indexes.
 //!
 //! Recovery trusts a seal record only if the segment file has exactly the length that the record
-//! names. docs/format.md has the bytes.
+//! names. docs/design/format.md has the bytes.
 
 use std::{io, path::Path};
 

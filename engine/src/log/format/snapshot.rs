@@ -1,5 +1,5 @@
-//! The `.producers` file: a snapshot of the producer state at an offset. docs/format.md has the
-//! bytes.
+//! The `.producers` file: a snapshot of the producer state at an offset. docs/design/format.md has
+//! the bytes.
 //!
 //! Kafka's snapshot keeps one batch per producer. This one keeps all five, so that a retry of any
 //! of them is still recognised after a restart.

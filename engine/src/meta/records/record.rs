@@ -2,7 +2,8 @@
 //!
 //! A record is a type and a version, both 16 bits, then its fields; all integers little-endian.
 //! Decoding is strict: every byte is used, every count fits the bytes that are there, and a type or
-//! version that is not known is refused, never skipped. `docs/format-metadata.md` has the layouts.
+//! version that is not known is refused, never skipped. `docs/design/format-metadata.md` has the
+//! layouts.
 
 use std::path::PathBuf;
 

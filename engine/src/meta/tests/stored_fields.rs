@@ -1,4 +1,5 @@
-//! The records that are stored as named fields, against the bytes of `docs/format-metadata.md`.
+//! The records that are stored as named fields, against the bytes of
+//! `docs/design/format-metadata.md`.
 
 use super::*;
 use crate::{

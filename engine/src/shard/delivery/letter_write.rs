@@ -1,5 +1,5 @@
 //! Appends a batch of dead letters on whichever shard or node leads its partition.
-//! docs/format-peer.md has the bytes of the request.
+//! docs/design/format-peer.md has the bytes of the request.
 
 use super::Deliveries;
 use crate::{

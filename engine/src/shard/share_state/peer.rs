@@ -1,5 +1,5 @@
 //! The requests between a partition's leader and a share group's coordinator, which may be on
-//! different nodes. docs/format-peer.md has the bytes.
+//! different nodes. docs/design/format-peer.md has the bytes.
 //!
 //! The optional fields are at the end of their messages, where release 0.3.0 ignores them.
 

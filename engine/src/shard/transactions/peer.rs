@@ -1,5 +1,5 @@
 //! The requests between a partition's leader and a transaction coordinator, which may be on
-//! different nodes. docs/format-peer.md has the bytes.
+//! different nodes. docs/design/format-peer.md has the bytes.
 
 use crate::{
     batch::{EndMarker, Marker},

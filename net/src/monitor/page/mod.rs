@@ -1,4 +1,5 @@
-//! The page at `/metrics`. `docs/monitoring.md` lists every family, and a test checks that.
+//! The page at `/metrics`. `docs/reference/monitoring.md` lists every family, and a test checks
+//! that.
 
 mod clients;
 mod deliveries;

@@ -59,7 +59,8 @@ impl Judgement {
     }
 }
 
-/// Writes the results of a whole run to where `suites` finds them for `docs/compatibility.md`.
+/// Writes the results of a whole run to where `suites` finds them for
+/// `docs/reference/compatibility.md`.
 ///
 /// # Errors
 /// The file cannot be written.

@@ -107,7 +107,7 @@ mod tests {
     }
 
     fn page() -> String {
-        read("../../docs/integrations.md")
+        read("../../docs/reference/integrations.md")
     }
 
     #[test]
@@ -118,7 +118,7 @@ mod tests {
         let mut quoted = Vec::new();
         // Each fenced block comes from the file that was linked last.
         for pair in parts.chunks_exact(2) {
-            let (_, link) = pair[0].rsplit_once("(../tests/ecosystem/").expect("a link");
+            let (_, link) = pair[0].rsplit_once("(../../tests/ecosystem/").expect("a link");
             let (file, _) = link.split_once(')').expect("the link's end");
             let (_language, block) = pair[1].split_once('\n').expect("a block");
             assert!(unindented(&read(file)).contains(&unindented(block)), "{file} has changed");

@@ -1,8 +1,8 @@
 //! The suites of other clients, each test of which Apache Kafka's score is the one to reach.
 //!
 //! `suites` runs them against a fresh `millrace serve`, `suites --against kafka` against Apache
-//! Kafka. Each run writes what it found into `tests/compatibility/`, and `docs/compatibility.md`
-//! out of that. See `tests/compatibility/README.md`.
+//! Kafka. Each run writes what it found into `tests/compatibility/`, and
+//! `docs/reference/compatibility.md` out of that. See `tests/compatibility/README.md`.
 
 mod brokers;
 mod case;

@@ -1,6 +1,6 @@
-//! Generates the second half of `docs/compatibility.md` from the table of API versions and the
-//! result files in `tests/compatibility`. The text above [`MARKER`] is written by hand.
-//! It also generates the list of differences in responses, beside those files.
+//! Generates the second half of `docs/reference/compatibility.md` from the table of API versions
+//! and the result files in `tests/compatibility`. The text above [`MARKER`] is written by hand. It
+//! also generates the list of differences in responses, beside those files.
 
 use std::{
     cmp::Reverse,
@@ -34,7 +34,7 @@ const SCORES: &str = "
 ## Test suite scores
 
 Each client's own test suite runs against one node of each broker, with the same settings
-([how to run them](../tests/compatibility/README.md)). A `differential` test is one request. It
+([how to run them](../../tests/compatibility/README.md)). A `differential` test is one request. It
 passes if Millrace's response equals Kafka's in every field, message texts included.
 ";
 
@@ -48,7 +48,7 @@ A suite that Kafka has not run is not compared, so the list after the table does
 ";
 
 const RESPONSES: &str = "
-[Differences in responses](../tests/compatibility/responses.md) has the reason for each
+[Differences in responses](../../tests/compatibility/responses.md) has the reason for each
 `differential` response that is not equal.
 ";
 
@@ -85,7 +85,7 @@ pub fn write() -> Outcome<()> {
 }
 
 fn path() -> PathBuf {
-    millrace_tests::folder().join("../docs/compatibility.md")
+    millrace_tests::folder().join("../docs/reference/compatibility.md")
 }
 
 fn responses_path() -> PathBuf {

@@ -1,4 +1,5 @@
 # shellcheck shell=bash
+skip 'bench tune' 'It measures for minutes. The suite bench_settings runs it briefly.'
 serve node
 ready node
 run 'kafka-producer-perf-test.sh'
