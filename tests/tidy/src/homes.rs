@@ -124,6 +124,7 @@ const HOMES: &[(&str, &[&str])] = &[
         "minreq",
         &[
             "bench/src/accounting/prometheus.rs",
+            "tests/suites/fetch_watches/counters.rs",
             "tests/suites/monitoring/",
             "tests/suites/larger_hosts/counts.rs",
             "tests/suites/share_delivery/rules.rs",

@@ -67,7 +67,7 @@ pub(in crate::handler) async fn fetch(call: Call<'_>) -> Option<Chain> {
         // Polled in place: the future of each fetch is on the heap, and is to stay small.
         poll_fn(|context| match session_use.poll_over(context) {
             Poll::Ready(()) => Poll::Ready(None),
-            // Followers use the peer protocol, so a Fetch with a replica ID gets NotLeaderOrFollower.
+            // Followers use the peer protocol, so a replica ID gets NotLeaderOrFollower.
             Poll::Pending if request.replica_id >= 0 => Poll::Ready(None),
             Poll::Pending => read.as_mut().poll(context).map(Some),
         })
