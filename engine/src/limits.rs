@@ -44,6 +44,12 @@ pub const HUGE_PAGES_FROM_BYTES: usize = 16 << 20;
 /// A shard that takes new memory more slowly than this uses small pages for it.
 pub(crate) const HUGE_PAGES_FROM_BYTES_PER_S: u64 = 32 << 20;
 
+/// An idle shard prepares so many bytes of new memory before it looks for work again.
+pub(crate) const PREFAULT_STEP_BYTES: usize = 64 << 10;
+
+/// The memory that it prepares ahead is at most its buffer budget divided by this.
+pub(crate) const PREFAULT_BUDGET_SHARE: usize = 8;
+
 /// Free buffers of each class that a shard keeps after each maintenance pass.
 pub const BUFFERS_KEPT_PER_CLASS: usize = 64;
 

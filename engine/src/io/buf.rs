@@ -10,6 +10,7 @@
 mod budget;
 mod chain;
 mod memory;
+mod prefault;
 
 use std::{
     cell::Cell,
@@ -25,14 +26,15 @@ use std::{
 use crossbeam::queue::ArrayQueue;
 
 pub use self::chain::Chain;
+pub(in crate::io) use self::prefault::Prefault;
 use self::{
     budget::Budget,
-    memory::{Growth, HugePage, PageSize, discard_pages, free_block, new_block},
+    memory::{Growth, HUGE_PAGE_BYTES, HugePage, PageSize, discard_pages, free_block, new_block},
 };
 use super::{cache_budget::CacheAccount, sys};
 use crate::limits::{
-    BUFFER_CLASS_BYTES, DIRECT_ALIGNMENT_BYTES, HUGE_PAGES_FROM_BYTES, TAIL_BUDGET_SHARE,
-    TAIL_CHUNK_MAX_BYTES,
+    BUFFER_CLASS_BYTES, DIRECT_ALIGNMENT_BYTES, HUGE_PAGES_FROM_BYTES, PREFAULT_BUDGET_SHARE,
+    TAIL_BUDGET_SHARE, TAIL_CHUNK_MAX_BYTES,
 };
 
 const CLASSES: usize = BUFFER_CLASS_BYTES.len();
@@ -69,6 +71,8 @@ struct Home {
     in_use_bytes: AtomicUsize,
     /// Bytes of its blocks that caches pay for.
     cached_bytes: AtomicUsize,
+    /// The free tail chunks that [`Prefault`] keeps ready. It grows each time they run out.
+    reserve_bytes: AtomicUsize,
     budget: Budget,
     growth: Growth,
 }
@@ -117,8 +121,9 @@ impl Pool {
             ArrayQueue::new((budget_bytes / class_bytes / share).clamp(4, 4096))
         });
         let budget = Budget::new(budget_bytes, full_bytes);
-        let (in_use_bytes, cached_bytes, growth) = Default::default();
-        Self { home: Arc::new(Home { free, in_use_bytes, cached_bytes, budget, growth }) }
+        let (in_use_bytes, cached_bytes, reserve_bytes, growth) = Default::default();
+        let home = Home { free, in_use_bytes, cached_bytes, reserve_bytes, budget, growth };
+        Self { home: Arc::new(home) }
     }
 
     /// An empty buffer, of fresh or recycled memory, of the smallest class that holds `bytes` (the
@@ -138,6 +143,10 @@ impl Pool {
         if is_busy && self.home.free[class].is_empty() {
             let pages = self.home.growth.next_page_size(sys::monotonic_ns());
             HugePage::blocks(size, class, pages).for_each(|block| recycle(&self.home, block));
+            let reserve_bytes = self.home.reserve_bytes.load(Ordering::Relaxed) + HUGE_PAGE_BYTES;
+            let most_bytes =
+                self.home.free[class].capacity() * size * TAIL_BUDGET_SHARE / PREFAULT_BUDGET_SHARE;
+            self.home.reserve_bytes.store(reserve_bytes.min(most_bytes), Ordering::Relaxed);
         }
         let block = match self.home.free[class].pop() {
             Some(handle) => handle.0,
@@ -166,6 +175,9 @@ impl Pool {
     /// Gives cached free buffers back to the allocator, all but `keep` of each class.
     pub fn trim(&self, keep: usize) {
         self.home.budget.shrink(self.in_use_bytes());
+        self.home
+            .reserve_bytes
+            .fetch_min(keep.saturating_mul(TAIL_CHUNK_MAX_BYTES), Ordering::Relaxed);
         for queue in &self.home.free {
             while queue.len() > keep {
                 let Some(handle) = queue.pop() else { break };

@@ -5,6 +5,7 @@
 
 use std::{
     alloc::{Layout, alloc, dealloc, handle_alloc_error},
+    ops::Range,
     ptr::{self, NonNull},
     sync::{
         Arc,
@@ -21,7 +22,7 @@ use crate::{
     },
 };
 
-const HUGE_PAGE_BYTES: usize = 2 << 20;
+pub(super) const HUGE_PAGE_BYTES: usize = 2 << 20;
 /// A mapping of this size holds an aligned huge page, wherever it begins.
 const MAPPED_BYTES: usize = 2 * HUGE_PAGE_BYTES;
 
@@ -151,6 +152,19 @@ pub(super) fn discard_pages(block: &mut Block) {
     if block.page.is_none() && is_whole(block.memory.addr().get()) && is_whole(block.capacity) {
         // SAFETY: whole pages that belong to this block alone, to which no handle is left.
         unsafe { libc::madvise(block.memory.as_ptr().cast(), block.capacity, libc::MADV_DONTNEED) };
+    }
+}
+
+/// Has the kernel provide the pages of `range` in a block of a mapping. Before Linux 5.14 this does
+/// nothing, and the pages come at their first use.
+pub(super) fn populate(block: NonNull<Block>, range: Range<usize>) {
+    // SAFETY: the caller holds a handle, so the block is alive.
+    let block = unsafe { block.as_ref() };
+    assert!(block.page.is_some() && range.end <= block.capacity, "the range is in a mapping");
+    // SAFETY: the range lies in the block, and the advice does not change what it holds.
+    unsafe {
+        let start = block.memory.as_ptr().add(range.start);
+        libc::madvise(start.cast(), range.len(), libc::MADV_POPULATE_WRITE);
     }
 }
 

@@ -101,3 +101,21 @@ fn only_sustained_fast_growth_takes_huge_pages() {
     assert_eq!(map(1000, 20)[10..], [PageSize::Huge; 990], "100 MiB/s");
     assert_eq!(map(1, 1000), [PageSize::Small], "after a pause");
 }
+
+#[test]
+fn a_growing_pool_prepares_as_much_as_its_last_burst_took_within_its_budget() {
+    let pool = Pool::new(8 * HUGE_PAGES_FROM_BYTES);
+    let (mut prefault, mut held) = (Prefault::new(pool.clone()), Vec::new());
+    let mut ready_mib_after = |taken_mib: usize| {
+        held.extend((0..taken_mib * 4).map(|_| pool.take(TAIL_CHUNK_MAX_BYTES).expect("free")));
+        while prefault.is_due() {
+            prefault.step();
+        }
+        pool.home.free[3].len() / 4
+    };
+    assert_eq!(ready_mib_after(16), 0, "a small pool prepares nothing");
+    assert_eq!(ready_mib_after(6), 6);
+    assert_eq!(ready_mib_after(6), 6, "the same burst finds its memory ready");
+    assert_eq!(ready_mib_after(60), 16, "an eighth of the budget");
+    assert!(ready_mib_after(34) <= 6, "the rest of the budget");
+}

@@ -20,7 +20,7 @@ use std::{
 
 use super::Op;
 use crate::{
-    io::{local::Local, sys},
+    io::{buf::Prefault, local::Local, sys},
     limits::RECEIVE_RETRY,
 };
 
@@ -33,6 +33,7 @@ const MISS_COST: i32 = 4;
 pub(in crate::io) struct Driver {
     local: Rc<Local>,
     spin: Spin,
+    prefault: Prefault,
     retry: Option<Op>,
     /// The read of the eventfd; in flight whenever the driver blocks in io_uring, unless it is
     /// stopping.
@@ -47,7 +48,16 @@ impl Driver {
         // On epoll a spin would see no socket, and would keep the disk threads off this core.
         let limit_ns = if local.ring.is_io_uring() { spin_ns } else { 0 };
         let spin = Spin { limit_ns, credits: 0 };
-        Self { local, spin, retry: None, eventfd: None, stopping: false, cancelled: false }
+        let prefault = Prefault::new(local.pool.clone());
+        Self {
+            local,
+            spin,
+            prefault,
+            retry: None,
+            eventfd: None,
+            stopping: false,
+            cancelled: false,
+        }
     }
 
     /// One round of submitting and completing; whether anything happened. `idle` says that no task
@@ -109,7 +119,15 @@ impl Driver {
     }
 
     /// With nothing to do: blocks until a completion comes or another thread notifies the port.
+    /// If the pool needs new memory, it prepares a little of that instead.
     pub(in crate::io) fn sleep(&mut self) {
+        if !self.stopping && self.prefault.is_due() {
+            // The disk and the clients get their work first. That may complete something at once.
+            if !self.work(false) {
+                self.prefault.step();
+            }
+            return;
+        }
         // The completion that a waker would tell of ends the block anyway.
         if self.poll_retry(&mut Context::from_waker(Waker::noop())) || self.spin.run(&self.local) {
             return;
