@@ -89,7 +89,8 @@ pub(super) const OWN: &[Definition] = &[
          for the others. A value below 65536 turns journals off."),
     row("millrace.journal.min.appends.per.second", Rule::Integer(Long, 1, MAX), Some("500"),
         "A shard creates a journal after so many batches were appended within one second, and \
-         keeps it until the broker stops."),
+         keeps it until the broker stops. If the shards without a journal reach that number only \
+         together, they create theirs one after the other."),
     row("millrace.listeners.mode", Rule::OneOf(&["single", "per-core"]), Some("single"),
         "How clients see the shards. With `single`, they are one broker. With `per-core`, each of \
          up to 8 shards is a broker, so clients connect directly to the shard that owns a \

@@ -16,6 +16,15 @@ pub const UNWRITTEN_PER_LOG_BYTES: usize = 16 << 20;
 /// Unwritten bytes of one log from which on they are written, although a journal has them.
 pub const SEGMENT_WRITE_BYTES: u64 = 256 << 10;
 
+/// From so many unwritten bytes on, a log writes without waiting for its turn after a commit.
+pub(crate) const SEGMENT_WRITE_NOW_BYTES: u64 = 4 * SEGMENT_WRITE_BYTES;
+
+/// A journal counts as busy for so many nanoseconds after a commit.
+pub(crate) const JOURNAL_BUSY_NS: u64 = 10_000_000;
+
+/// The least time between two journals that a busy node creates, in nanoseconds.
+pub(crate) const JOURNAL_DEMAND_PAUSE_NS: u64 = 250_000_000;
+
 /// The largest `millrace.journal.bytes`.
 pub const JOURNAL_BYTES_MAX: u64 = 1 << 30;
 
@@ -31,17 +40,20 @@ pub const JOURNAL_FILL_BYTES: u64 = 256 << 10;
 /// The pause between two of these pieces.
 pub const JOURNAL_FILL_PAUSE: Duration = Duration::from_millis(1);
 
-/// The largest record of a journal, in bytes. Appends that do not fit go to their segments.
+/// The largest record of a journal, in bytes. Larger appends go to their segments.
 pub const JOURNAL_RECORD_BYTES: usize = 1 << 20;
 
-/// The size of a commit group, in bytes, above which the synced journal takes only small entries.
+/// The size of a commit group, in bytes, above which the cached journal takes only small entries.
 pub const JOURNAL_GROUP_BYTES: u64 = 256 << 10;
 
-/// A journal entry below so many bytes is small.
+/// The synced journal takes batches below so many bytes, whichever route is best for larger ones.
 pub const JOURNAL_SMALL_ENTRY_BYTES: u64 = 8 << 10;
 
-/// A checkpoint of a journal writes its logs in at most so many steps, one after the other.
+/// An urgent checkpoint of a journal writes its logs in at most so many steps, one after the other.
 pub const JOURNAL_CHECKPOINT_STEPS: usize = 64;
+
+/// Any other checkpoint fsyncs about so many logs together.
+pub(crate) const JOURNAL_CHECKPOINT_SYNCS_AT_ONCE: usize = 8;
 
 /// Recovery tells a flipped bit from a torn write in batches of up to so many bytes.
 pub const BIT_FLIP_SEARCH_BYTES: usize = 2 << 20;
@@ -72,6 +84,30 @@ pub const COMMIT_DELAY_FACTOR: u64 = 3;
 
 /// The commit delay ends at most this many nanoseconds after that write started.
 pub const COMMIT_DELAY_MAX_NS: u64 = 800_000;
+
+/// No commit is delayed below this rate, at which about eight records arrive in the longest delay.
+pub(crate) const COMMIT_DELAY_FROM_RECORDS_PER_S: f64 = 10_000.0;
+
+/// The throughput with the commit delay counts so many times, because the delay saves CPU.
+pub(crate) const COMMIT_DELAY_SCORE_TIMES: f64 = 1.25;
+
+/// The length of a trial with or without the commit delay, in nanoseconds.
+pub(crate) const COMMIT_DELAY_TRIAL_NS: u64 = 20_000_000;
+
+/// The longest wait of a commit that gathers large batches, in nanoseconds.
+pub(crate) const JOURNAL_GATHER_MAX_NS: u64 = 2_000_000;
+
+/// The length of a trial of another route for large batches, in nanoseconds.
+pub(crate) const ROUTE_TRIAL_NS: u64 = 100_000_000;
+
+/// A period of the best option lasts as long as so many trials.
+pub(crate) const TRIAL_PERIOD_TIMES: u64 = 4;
+
+/// Other options get their trials after at most so many periods.
+pub(crate) const TRIAL_PERIODS_MAX: u32 = 32;
+
+/// An option takes over if its trial scores so many times as high as the period before.
+pub(crate) const TRIAL_MARGIN: f64 = 1.1;
 
 /// Partitions of a fetch that are read in one round, and whose owners are asked at a time.
 pub const PARTITIONS_READ_AT_ONCE: usize = 1024;

@@ -15,7 +15,7 @@
 //! | `event`, `settings` | a condition variable for one shard; the topic settings |
 //! | `producers` | sequence numbers of idempotent producers |
 //! | `format` | file names, encodings and the segment scanner |
-//! | `pacing` | throttling, as a policy without I/O |
+//! | `pacing` | throttling, the commit delay and the route of batches, as policies without I/O |
 //! | `state` | what a log, each of its tasks and a volume keep in memory |
 //! | `recovery` | opening a log after a crash or shutdown; rebuilding indexes |
 //! | `write` | append, journal, write, fsync, preallocation, sealing, checkpoints, closing |
@@ -57,6 +57,7 @@ pub use handle::Log;
 pub(crate) use maintenance::delete::{corrupt_name, deleted_name, stray_name};
 pub use maintenance::delete::{delete_directory, is_deleted_name, remove_later};
 pub(crate) use maintenance::retention::LocalRetention;
+pub use pacing::journal_demand::JournalDemand;
 pub(crate) use producers::transactions::Aborted;
 pub use producers::{ActiveProducer, transactions::AbortedIndex};
 pub use read::cache_check::CacheStatistics;

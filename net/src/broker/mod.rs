@@ -42,6 +42,7 @@ use millrace_engine::{
         probe,
         runtime::{MemoryScale, RuntimeOptions, Shards, run_shards},
     },
+    log::JournalDemand,
     meta::{Image, MetaHandle, writer},
     quota,
     shard::{OfflinePartitions, Recovered, message::ShardMessage},
@@ -87,6 +88,7 @@ struct Plan {
     memory_scale: MemoryScale,
     /// The limit of all record caches. `None` turns them off.
     cache: Option<Arc<CacheBudget>>,
+    journal_demand: JournalDemand,
     /// The store of tiered storage, if one is set.
     store: Option<Store>,
     last_uploads: Arc<tiering::LastUploads>,
@@ -129,10 +131,9 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     let security = check_host(&config, &options)?;
     let store = config.tier().map(Store::open).transpose()?;
     let sockets = sockets::bind(&config, options.shards)?;
-    let addresses: Vec<_> = sockets.iter().flatten().map(Listener::local_address).collect();
     let (route, published) = (Arc::<Route<Arc<Image>>>::default(), Arc::<AtomicU64>::default());
     let health = DiskHealth::of_directories(&config.log_dirs)?;
-    let mut running = Running::begin(&config, &security, &health, addresses)?;
+    let mut running = Running::begin(&config, &security, &health, &sockets)?;
     let setup =
         member::prepare(&config, &security, &health[0], &sockets, options.shards, &published)?;
     let watch = running.monitor.metadata();
@@ -164,6 +165,7 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         health,
         memory_scale: options.memory_scale,
         cache: resources::cache_budget(&config, &options),
+        journal_demand: JournalDemand::default(),
         store,
         last_uploads: Arc::default(),
         offline: OfflinePartitions::default(),
@@ -248,8 +250,9 @@ impl Running {
         config: &Arc<BrokerConfig>,
         security: &Arc<NodeSecurity>,
         health: &[DiskHealth],
-        addresses: Vec<SocketAddr>,
+        listeners: &[Vec<Listener>],
     ) -> Result<Self> {
+        let addresses: Vec<_> = listeners.iter().flatten().map(Listener::local_address).collect();
         let socket = sockets::bind_metrics(config)?;
         let address = socket.as_ref().and_then(|socket| socket.local_addr().ok());
         security.warn_about_listeners(&addresses, address);

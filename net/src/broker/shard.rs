@@ -136,11 +136,12 @@ async fn open(
         let (env, pool) = (&context.env, &context.pool);
         let directory = LogDirectory::new(env, pool, path.clone(), disk, health.clone());
         if let Some(journal) = plan.config.journal {
-            directory.enable_journals(JournalOptions {
+            let options = JournalOptions {
                 directory: path.clone(),
                 bytes: journal.bytes,
                 from_appends_per_s: journal.min_appends_per_s,
-            });
+            };
+            directory.enable_journals_on(options, plan.journal_demand.clone());
         }
         if let Some(budget) = &plan.cache {
             directory.enable_record_cache(budget.clone());

@@ -14,6 +14,7 @@ mod journal;
 mod many_logs;
 mod misplaced;
 mod model;
+mod pacing;
 mod producers;
 mod read_ahead;
 mod real;

@@ -83,7 +83,7 @@ pub(crate) fn append<E: Env>(
         other => other?,
     };
     if !appended.duplicate {
-        wake(shared);
+        wake(shared, header.size_bytes());
     }
     Ok(appended)
 }
@@ -98,9 +98,9 @@ pub(super) fn free_memory<E: Env>(shared: &Rc<Shared<E>>, bytes: usize) {
     }
 }
 
-/// Starts the tasks that an append gives work to. The caller must not borrow the state.
+/// Starts the tasks that an append of `bytes` gives work to. The caller must not borrow the state.
 #[inline]
-pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>) {
+pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>, bytes: usize) {
     let (opened, new_producers, needs_check) = {
         let mut state = shared.state.borrow_mut();
         let needs_check = state.tasks.periodic_check.try_enqueue();
@@ -118,7 +118,7 @@ pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>) {
     if needs_check {
         periodic_check::enqueue(shared);
     }
-    journal::route(shared);
+    journal::route(shared, bytes as u64);
 }
 
 fn try_append<E: Env>(

@@ -12,7 +12,8 @@
 //! not cover all files, or if a log wrote into space that was reserved but not zero-filled.
 //!
 //! Bulk writes take turns with the flushes. Each log then writes all that has gathered in one
-//! request, and one flush covers a write of every log. Small writes never wait for a flush.
+//! request, and one flush covers a write of every log. Small writes never wait for a flush, and
+//! neither do bulk writes if the device has proved faster that way.
 //!
 //! A failed flush is never retried. It fails every log on the disk, in all shards.
 
@@ -23,7 +24,7 @@ use std::{
     time::Duration,
 };
 
-use super::{seal, writer};
+use super::{journal, seal, writer};
 use crate::{
     io::{Disk, DiskFile, Env, FlushScope},
     limits::FLUSH_TIMER_STEP,
@@ -246,6 +247,7 @@ fn end<E: Env>(log: &Rc<Shared<E>>) {
         state.offsets.acknowledge(target);
         state.offsets
     };
+    journal::count_acknowledged(log);
     log.changed.notify();
     log.notify_listener(&offsets);
     seal::start(log);

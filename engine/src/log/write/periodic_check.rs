@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use super::{checkpoint, flush, recovery_point, writer};
+use super::{checkpoint, flush, journal, recovery_point};
 use crate::{
     error::Error,
     io::Env,
@@ -70,7 +70,7 @@ async fn check<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut usize) -> Next {
     // Other programs read segments, so a slow log must not leave its records in the journal.
     let has_rested = shared.state.borrow_mut().writer.has_rested();
     if has_rested {
-        writer::kick(shared);
+        journal::write_soon(shared);
     }
     let is_idle = flush_if_idle(shared);
     let wants_point = recovery_point::is_due(&shared.state.borrow(), is_idle);

@@ -18,7 +18,11 @@ use crate::{
     limits::DIRECT_ALIGNMENT_BYTES,
     log::{
         format::names::{LOG_SUFFIX, file_name},
-        state::{FileOf, Shared, volume::clock_guard::monotonic_ms},
+        state::{
+            FileOf, Shared,
+            tasks::{journaled::JournalKind, preallocator::Need},
+            volume::clock_guard::monotonic_ms,
+        },
     },
     types::Offset,
 };
@@ -63,21 +67,22 @@ fn start_for<E: Env>(shared: &Rc<Shared<E>>, base: Offset, wanted: Wanted) {
 /// Preallocates more of the active segment when the appends come near the end of what is
 /// preallocated.
 pub(crate) fn start_ahead<E: Env>(shared: &Rc<Shared<E>>) {
-    let now_ms = monotonic_ms(&shared.env);
-    let base = {
-        let mut state = shared.state.borrow_mut();
-        let cap = state.settings.segment_bytes;
-        let segment = state.active();
-        let free_bytes = segment.preallocated.saturating_sub(segment.size);
-        let can_grow =
-            segment.preallocated < cap.next_multiple_of(ALIGNMENT) && segment.file.is_some();
-        let base = segment.base;
-        if !can_grow || !state.tasks.preallocator.is_due(free_bytes, now_ms) {
-            return;
-        }
-        base
-    };
-    start_for(shared, base, Wanted::Ahead);
+    if need(shared) != Need::None {
+        let base = shared.state.borrow_mut().active().base;
+        start_for(shared, base, Wanted::Ahead);
+    }
+}
+
+/// How soon the active segment needs more space.
+pub(crate) fn need<E: Env>(shared: &Shared<E>) -> Need {
+    let state = shared.state.borrow();
+    let segment = state.segments.back().expect("a log has a segment");
+    let cap = state.settings.segment_bytes.next_multiple_of(ALIGNMENT);
+    if segment.preallocated >= cap || segment.file.is_none() {
+        return Need::None;
+    }
+    let free_bytes = segment.preallocated.saturating_sub(segment.size);
+    state.tasks.preallocator.need(free_bytes, || monotonic_ms(&shared.env))
 }
 
 async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
@@ -184,7 +189,10 @@ fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
     }
     let end = state.tail.end();
     let usage = state.tasks.preallocator.take_usage(end, monotonic_ms(&shared.env));
-    let may_be_reserved = usage.bytes_per_flush >= state.settings.reserve_from_bytes_per_flush;
+    // With a journal, small appends cause no flushes of their own, whatever they did before.
+    let journal = shared.volume.journal(JournalKind::of(&state.settings));
+    let bytes_per_flush = usage.bytes_per_flush.max(journal.bytes_per_log());
+    let may_be_reserved = bytes_per_flush >= state.settings.reserve_from_bytes_per_flush;
     let has_space = !state.tasks.out_of_space.is_active();
     let fills_new_file = !may_be_reserved && state.segment(base)?.file.is_none();
     let step = state.tasks.preallocator.next_step(&usage, has_space, fills_new_file);

@@ -41,7 +41,7 @@ pub(crate) fn append<E: Env>(
         reserve()
     })?;
     append::store(&mut shared.state.borrow_mut(), header, payload, now_ms);
-    append::wake(shared);
+    append::wake(shared, header.size_bytes());
     Ok(())
 }
 

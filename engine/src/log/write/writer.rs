@@ -12,7 +12,10 @@ use super::{flush, preallocate};
 use crate::{
     io::{DiskFile, Env, buf::IoRange},
     limits::{BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES},
-    log::state::{FileOf, Shared, State, tail::Ranges},
+    log::{
+        pacing::route::Route,
+        state::{FileOf, Shared, State, tail::Ranges, tasks::journaled::JournalKind},
+    },
     planted::{AnyBug, is_planted},
     types::Offset,
 };
@@ -46,7 +49,8 @@ pub(crate) fn kick<E: Env>(shared: &Rc<Shared<E>>) {
 
 async fn run<E: Env>(shared: Rc<Shared<E>>) {
     while shared.state.borrow().writer.is_required() {
-        let is_bulk = is_bulk(&shared.state.borrow());
+        let is_bulk = is_bulk(&shared.state.borrow())
+            && shared.volume.journal(JournalKind::Synced).route() != Route::Overlapped;
         let turn =
             if is_bulk { Some(shared.volume.flush_queue().write_turn().await) } else { None };
         let step = next_step(&mut shared.state.borrow_mut());

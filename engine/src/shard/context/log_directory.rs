@@ -5,7 +5,7 @@ use std::{cell::Cell, path::PathBuf, sync::Arc};
 use crate::{
     io::{Env, buf::Pool, cache_budget::CacheBudget, health::DiskHealth, sticky::StickyDisk},
     limits,
-    log::{JournalOptions, Volume},
+    log::{JournalDemand, JournalOptions, Volume},
 };
 
 /// A directory of `log.dirs` as this shard sees it.
@@ -33,8 +33,14 @@ impl<E: Env> LogDirectory<E> {
 
     /// Lets the shard keep journals here. [`crate::log::replay_journals`] must have run before.
     pub fn enable_journals(&self, options: JournalOptions) {
+        self.enable_journals_on(options, JournalDemand::default());
+    }
+
+    /// As [`LogDirectory::enable_journals`], and the shard also creates its journals if all shards
+    /// that share `node` are busy enough together.
+    pub fn enable_journals_on(&self, options: JournalOptions, node: JournalDemand) {
         assert_eq!(options.directory, self.path, "a journal is beside the logs that it serves");
-        self.volume.enable_journals(options);
+        self.volume.enable_journals_on(options, node);
     }
 
     /// Lets the shard cache the batches of this directory in memory, within `budget`.

@@ -77,6 +77,11 @@ impl Flusher {
         self.needs_file_sync = true;
     }
 
+    /// Whether the next flush must fsync the log's files.
+    pub(crate) fn needs_file_sync(&self) -> bool {
+        self.needs_file_sync
+    }
+
     /// Whether this flush must fsync the log's files. Clears the requirement.
     pub(crate) fn take_file_sync(&mut self) -> bool {
         std::mem::take(&mut self.needs_file_sync)

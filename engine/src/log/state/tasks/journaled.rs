@@ -30,11 +30,22 @@ pub(crate) struct NewestEntry {
     pub(crate) generation: u64,
 }
 
+/// Work that waits for its turn after a commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Job {
+    Write,
+    Preallocate,
+}
+
 /// One log's part in the journals.
 #[derive(Default)]
 pub(crate) struct Journaled {
     newest: [Option<NewestEntry>; 2],
     is_queued: [bool; 2],
+    /// By kind of journal and by job.
+    is_deferred: [[bool; 2]; 2],
+    /// The end of the large batch whose acknowledgement is being timed, and when it was appended.
+    sample: Option<(Offset, u64)>,
     has_left: bool,
 }
 
@@ -48,6 +59,27 @@ impl Journaled {
     pub(crate) fn dequeue(&mut self, kind: JournalKind) {
         assert!(self.is_queued[kind as usize], "a log is queued once");
         self.is_queued[kind as usize] = false;
+    }
+
+    /// Returns whether the caller must add the job to the journal's deferred work.
+    pub(crate) fn try_defer(&mut self, kind: JournalKind, job: Job) -> bool {
+        !std::mem::replace(&mut self.is_deferred[kind as usize][job as usize], true)
+    }
+
+    /// Notes that the job was taken from the journal's deferred work.
+    pub(crate) fn end_deferral(&mut self, kind: JournalKind, job: Job) {
+        assert!(self.is_deferred[kind as usize][job as usize], "a job is queued once");
+        self.is_deferred[kind as usize][job as usize] = false;
+    }
+
+    /// Times the batch that ends at `end`, unless an earlier one is being timed.
+    pub(crate) fn begin_sample(&mut self, end: Offset, now_ns: u64) {
+        self.sample.get_or_insert((end, now_ns));
+    }
+
+    /// Returns when the timed batch was appended, once `ack_end` covers it.
+    pub(crate) fn end_sample(&mut self, ack_end: Offset) -> Option<u64> {
+        self.sample.take_if(|(end, _)| *end <= ack_end).map(|(_, since_ns)| since_ns)
     }
 
     /// The newest entry, if the log has ever had one.

@@ -24,6 +24,16 @@ pub(crate) struct Usage {
     flushes: u64,
 }
 
+/// How soon a log needs its next step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    None,
+    /// Half of the last step is used.
+    Soon,
+    /// Three quarters are used.
+    Now,
+}
+
 /// The preallocation state of one log. Times are monotonic.
 pub(crate) struct Preallocator {
     /// The base offset of the segment that is being extended.
@@ -76,10 +86,15 @@ impl Preallocator {
         self.segment == Some(base)
     }
 
-    /// Whether the next step is due with `free_bytes` of preallocated space left.
-    pub(crate) fn is_due(&self, free_bytes: u64, now_ms: i64) -> bool {
-        let is_postponed = now_ms - self.postponed_ms < SHORTAGE_PAUSE_MS.cast_signed();
-        !is_postponed && free_bytes <= self.step_bytes / 2
+    /// How soon the next step is due with `free_bytes` of preallocated space left.
+    pub(crate) fn need(&self, free_bytes: u64, now_ms: impl FnOnce() -> i64) -> Need {
+        if free_bytes > self.step_bytes / 2
+            || self.is_running()
+            || now_ms() - self.postponed_ms < SHORTAGE_PAUSE_MS.cast_signed()
+        {
+            return Need::None;
+        }
+        if free_bytes > self.step_bytes / 4 { Need::Soon } else { Need::Now }
     }
 
     /// Counts a flush of the log.

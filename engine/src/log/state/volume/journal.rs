@@ -5,6 +5,7 @@
 
 use std::{
     cell::{Cell, RefCell},
+    collections::VecDeque,
     path::PathBuf,
     rc::{Rc, Weak},
 };
@@ -14,7 +15,14 @@ use crate::{
     limits::JOURNAL_RETRY_NS,
     log::{
         event::Event,
-        state::{FileOf, Shared},
+        pacing::{
+            journal_demand::JournalDemand,
+            route::{Route, RouteChoice},
+        },
+        state::{
+            FileOf, Shared,
+            tasks::journaled::{Job, JournalKind},
+        },
     },
 };
 
@@ -52,13 +60,23 @@ pub(crate) struct JournalFile<E: Env> {
 
 /// One journal of one volume.
 pub(crate) struct Journal<E: Env> {
+    kind: JournalKind,
     phase: Cell<Phase>,
     is_closing: Cell<bool>,
     files: RefCell<Vec<Rc<JournalFile<E>>>>,
     queue: RefCell<Vec<Weak<Shared<E>>>>,
+    deferred: RefCell<VecDeque<(Weak<Shared<E>>, Job)>>,
+    route: RefCell<RouteChoice>,
+    /// The bytes of large batches since the last commit began, and those that the next waits for.
+    large_bytes: Cell<u64>,
+    awaited_bytes: Cell<u64>,
+    last_commit_ns: Cell<u64>,
+    bytes_per_log: Cell<u64>,
     generation: Cell<u64>,
     /// A checkpoint is wanted for all generations below this one.
     wanted_below: Cell<u64>,
+    /// Something waits for the checkpoints of the generations below this one.
+    urgent_below: Cell<u64>,
     /// The generations below these cannot be replayed after a kill, and after a power cut.
     emptied_below: Cell<u64>,
     durably_emptied_below: Cell<u64>,
@@ -69,14 +87,22 @@ pub(crate) struct Journal<E: Env> {
 
 impl<E: Env> Journal<E> {
     /// A journal without files.
-    pub(super) fn new() -> Self {
+    pub(super) fn new(kind: JournalKind) -> Self {
         Self {
+            kind,
             phase: Cell::new(Phase::Absent { since_ns: 0, appends: 0 }),
             is_closing: Cell::new(false),
             files: RefCell::default(),
             queue: RefCell::default(),
+            deferred: RefCell::default(),
+            route: RefCell::new(RouteChoice::new()),
+            large_bytes: Cell::new(0),
+            awaited_bytes: Cell::new(0),
+            last_commit_ns: Cell::new(0),
+            bytes_per_log: Cell::new(0),
             generation: Cell::new(0),
             wanted_below: Cell::new(0),
+            urgent_below: Cell::new(0),
             emptied_below: Cell::new(0),
             durably_emptied_below: Cell::new(0),
             has_work: Event::default(),
@@ -84,16 +110,27 @@ impl<E: Env> Journal<E> {
         }
     }
 
-    /// Counts an append that went to its segment. Returns whether the caller must create the
-    /// journal now.
-    pub(crate) fn count_append(&self, now_ns: u64, from_appends_per_s: u64) -> bool {
+    /// Which of the volume's journals this is.
+    pub(crate) fn kind(&self) -> JournalKind {
+        self.kind
+    }
+
+    /// Counts an append that went to its segment, for this shard and for its `node`. Returns
+    /// whether the caller must create the journal now.
+    pub(crate) fn count_append(
+        &self,
+        now_ns: u64,
+        from_appends_per_s: u64,
+        node: &JournalDemand,
+    ) -> bool {
         let Phase::Absent { since_ns, appends } = self.phase.get() else { return false };
         let (since_ns, appends) = match now_ns.checked_sub(since_ns) {
             None => return false,
             Some(..SECOND_NS) => (since_ns, appends + 1),
             Some(_) => (now_ns, 1),
         };
-        let is_due = appends >= from_appends_per_s;
+        let is_due = appends >= from_appends_per_s
+            || node.count(self.kind as usize, now_ns, from_appends_per_s);
         self.phase.set(if is_due { Phase::Creating } else { Phase::Absent { since_ns, appends } });
         is_due
     }
@@ -102,6 +139,7 @@ impl<E: Env> Journal<E> {
     pub(crate) fn postpone(&self, now_ns: u64) {
         assert_eq!(self.phase.get(), Phase::Creating, "only a creation is postponed");
         self.phase.set(Phase::Absent { since_ns: now_ns + JOURNAL_RETRY_NS, appends: 0 });
+        self.bytes_per_log.set(0);
         self.progressed.notify();
     }
 
@@ -138,9 +176,79 @@ impl<E: Env> Journal<E> {
         logs.extend(self.queue.borrow_mut().drain(..).filter_map(|log| log.upgrade()));
     }
 
-    /// Completes when a log is queued, a checkpoint can begin, or the journal can be removed.
-    pub(crate) async fn wait_for_work(&self) {
-        let has_work = || self.has_queued() || self.may_switch() || self.is_finished();
+    /// Queues a job until its turn after a commit.
+    pub(crate) fn defer(&self, log: &Rc<Shared<E>>, job: Job) {
+        self.deferred.borrow_mut().push_back((Rc::downgrade(log), job));
+    }
+
+    /// Takes the oldest job whose log still exists.
+    pub(crate) fn take_deferred(&self) -> Option<(Rc<Shared<E>>, Job)> {
+        let mut deferred = self.deferred.borrow_mut();
+        std::iter::from_fn(|| deferred.pop_front())
+            .find_map(|(log, job)| Some((log.upgrade()?, job)))
+    }
+
+    /// Counts a large batch, and returns its route.
+    pub(crate) fn choose_route(&self, bytes: u64, now_ns: u64) -> Route {
+        self.large_bytes.update(|before| before + bytes);
+        let awaited_bytes = self.awaited_bytes.get();
+        self.awaited_bytes.set(awaited_bytes.saturating_sub(bytes));
+        if (1..=bytes).contains(&awaited_bytes) {
+            self.has_work.notify();
+        }
+        self.route.borrow_mut().choose(bytes, now_ns)
+    }
+
+    /// The bytes of the large batches that were appended since the last call.
+    pub(crate) fn take_large_bytes(&self) -> u64 {
+        self.large_bytes.take()
+    }
+
+    /// Completes when large batches with so many more `bytes` have been appended.
+    pub(crate) async fn gather(&self, bytes: u64) {
+        self.awaited_bytes.set(bytes);
+        self.has_work.wait_for(|| (self.awaited_bytes.get() == 0).then_some(())).await;
+    }
+
+    /// The route that large batches take now.
+    pub(crate) fn route(&self) -> Route {
+        self.route.borrow().current()
+    }
+
+    /// Counts the time from the append of a large batch to its acknowledgement.
+    pub(crate) fn count_wait(&self, waited_ns: u64) {
+        self.route.borrow_mut().count_wait(waited_ns);
+    }
+
+    /// Notes the end of a commit.
+    pub(crate) fn count_commit(&self, now_ns: u64) {
+        self.last_commit_ns.set(now_ns);
+    }
+
+    /// When the last commit ended, or 0.
+    pub(crate) fn last_commit_ns(&self) -> u64 {
+        self.last_commit_ns.get()
+    }
+
+    /// Notes that so many `logs` share a file of `file_bytes`.
+    pub(crate) fn share_among(&self, logs: usize, file_bytes: u64) {
+        self.bytes_per_log.set(file_bytes / logs.max(1) as u64);
+    }
+
+    /// What an average log appends between two checkpoints. It is 0 if there is no journal.
+    pub(crate) fn bytes_per_log(&self) -> u64 {
+        self.bytes_per_log.get()
+    }
+
+    /// Completes when a log is queued, a checkpoint can begin, or the journal can be removed. If a
+    /// checkpoint `is_paced`, it also completes when that has become urgent.
+    pub(crate) async fn wait_for_work(&self, is_paced: bool) {
+        let has_work = || {
+            self.has_queued()
+                || self.may_switch()
+                || self.is_finished()
+                || (is_paced && self.is_urgent())
+        };
         self.has_work.wait_for(|| has_work().then_some(())).await;
     }
 
@@ -149,10 +257,21 @@ impl<E: Env> Journal<E> {
         self.generation.get()
     }
 
-    /// Asks for a checkpoint of `generation` and all before it.
+    /// Asks for a checkpoint of the current generation that keeps pace with the next one.
+    pub(crate) fn request_paced_checkpoint(&self) {
+        self.wanted_below.set(self.generation() + 1);
+    }
+
+    /// Whether something waits for the checkpoint of the previous generation.
+    pub(crate) fn is_urgent(&self) -> bool {
+        self.urgent_below.get() >= self.generation() || self.wanted_below.get() > self.generation()
+    }
+
+    /// Asks for a checkpoint of `generation` and all before it, as soon as possible.
     pub(crate) fn request_checkpoint(&self, generation: u64) {
         assert!(generation <= self.generation(), "that generation has begun");
         self.wanted_below.update(|below| below.max(generation + 1));
+        self.urgent_below.update(|below| below.max(generation + 1));
         self.has_work.notify();
     }
 

@@ -24,12 +24,15 @@ use std::{
 };
 
 use super::{Shared, tasks::journaled::JournalKind};
-use crate::io::{
-    Env,
-    cache_budget::{CacheAccount, CacheBudget},
-    health::DiskHealth,
-    meter::Metering,
-    sticky::StickyDisk,
+use crate::{
+    io::{
+        Env,
+        cache_budget::{CacheAccount, CacheBudget},
+        health::DiskHealth,
+        meter::Metering,
+        sticky::StickyDisk,
+    },
+    log::pacing::journal_demand::JournalDemand,
 };
 use cache::Cache;
 use clock_guard::ClockGuard;
@@ -87,7 +90,7 @@ struct Member {
 }
 
 struct Journals<E: Env> {
-    options: OnceCell<JournalOptions>,
+    options: OnceCell<(JournalOptions, JournalDemand)>,
     by_kind: [Journal<E>; 2],
 }
 
@@ -119,7 +122,7 @@ impl<E: Env> Volume<E> {
             members: RefCell::default(),
             journals: Journals {
                 options: OnceCell::new(),
-                by_kind: JournalKind::ALL.map(|_| Journal::new()),
+                by_kind: JournalKind::ALL.map(Journal::new),
             },
             memory: Memory {
                 tail_budget: TailBudget::new(tail_budget_bytes),
@@ -145,7 +148,13 @@ impl<E: Env> Volume<E> {
 
     /// Lets the volume create journals. [`crate::log::replay_journals`] must have run before.
     pub fn enable_journals(&self, options: JournalOptions) {
-        assert!(self.inner.journals.options.set(options).is_ok(), "journals are enabled once");
+        self.enable_journals_on(options, JournalDemand::default());
+    }
+
+    /// As [`Volume::enable_journals`], for one of the volumes that share the count of a `node`.
+    pub(crate) fn enable_journals_on(&self, options: JournalOptions, node: JournalDemand) {
+        let is_first = self.inner.journals.options.set((options, node)).is_ok();
+        assert!(is_first, "journals are enabled once");
     }
 
     /// Makes the logs leave [`crate::io::Space::headroom_bytes`] free, as on a cluster member.
@@ -169,7 +178,7 @@ impl<E: Env> Volume<E> {
     }
 
     /// `None` if the volume uses no journals.
-    pub(in crate::log) fn journal_options(&self) -> Option<&JournalOptions> {
+    pub(in crate::log) fn journal_options(&self) -> Option<&(JournalOptions, JournalDemand)> {
         self.inner.journals.options.get()
     }
 

@@ -1,12 +1,16 @@
 //! The checkpoint of one journal generation: its logs write their segments, and its file is
 //! emptied for the generation after the next.
+//!
+//! Commits would wait behind a burst of writes and fsyncs. The logs therefore start one after the
+//! other, as the next generation fills. [`Checkpoint::finish`] does whatever is left, so it alone
+//! is responsible for durability.
 
 use std::{io, rc::Rc};
 
 use super::files;
 use crate::{
-    io::Env,
-    limits::JOURNAL_CHECKPOINT_STEPS,
+    io::{Disk, Env, FlushScope},
+    limits::{JOURNAL_CHECKPOINT_STEPS, JOURNAL_CHECKPOINT_SYNCS_AT_ONCE},
     log::{
         format::journal::Header,
         state::{Shared, State, tasks::journaled::JournalKind, volume::journal::JournalFile},
@@ -18,25 +22,75 @@ use crate::{
 /// A log, and the position up to which the generation has its bytes.
 pub(super) type Member<E> = (Rc<Shared<E>>, u64);
 
-/// Makes the members' bytes as durable in their segments as they are in `file`, and then gives it
-/// the new `header`.
-///
-/// A member that fails before has failed its disk, which then refuses the header.
-pub(super) async fn run<E: Env>(
+/// A checkpoint that has begun.
+pub(super) struct Checkpoint<E: Env> {
     members: Vec<Member<E>>,
-    file: &JournalFile<E>,
+    /// The number of members whose writes have been started.
+    started: usize,
+    /// The number of members whose fsyncs have been started, or that need none of their own.
+    synced: usize,
+    file: Rc<JournalFile<E>>,
     kind: JournalKind,
     header: Header,
-) -> io::Result<()> {
-    // In steps, because commits would wait behind a burst of writes.
-    for step in members.chunks(members.len().div_ceil(JOURNAL_CHECKPOINT_STEPS).max(1)) {
-        reach(step, |state| state.writer.position(), writer::kick).await;
+}
+
+impl<E: Env> Checkpoint<E> {
+    /// The checkpoint that ends by giving `file` the new `header`.
+    pub(super) fn new(
+        members: Vec<Member<E>>,
+        file: Rc<JournalFile<E>>,
+        kind: JournalKind,
+        header: Header,
+    ) -> Self {
+        Self { members, started: 0, synced: 0, file, kind, header }
     }
-    if kind == JournalKind::Synced && !is_planted(AnyBug::EmptyJournalBeforeFlush) {
-        reach(&members, |state| state.tasks.flusher.durable_position(), flush::request_written)
-            .await;
+
+    /// Starts the work that is due when the next generation has `used` of its `capacity` bytes.
+    /// Returns whether it is time to finish, which is at two thirds.
+    pub(super) fn advance(&mut self, used: usize, capacity: usize) -> bool {
+        assert!(self.synced <= self.started, "a log is written before it is synced");
+        if self.started - self.synced >= JOURNAL_CHECKPOINT_SYNCS_AT_ONCE {
+            // Several at a time, because they share a commit of the file system's own journal.
+            let written = &self.members[self.synced..self.started];
+            for (log, _) in written.iter().filter(|member| self.needs_own_sync(member)) {
+                flush::request_written(log);
+            }
+            self.synced = self.started;
+        }
+        let span = capacity / 3 * 2;
+        let due = (self.members.len() * used).div_ceil(span).min(self.members.len());
+        for (log, end) in &self.members[self.started..due] {
+            if log.state.borrow().writer.position() < *end {
+                writer::kick(log);
+            }
+        }
+        self.started = due;
+        used >= span
     }
-    files::write_header(file, kind, header).await
+
+    /// Whether the one device flush at the end would not cover a member.
+    fn needs_own_sync(&self, (log, end): &Member<E>) -> bool {
+        let flusher = &log.state.borrow().tasks.flusher;
+        self.kind == JournalKind::Synced
+            && flusher.durable_position() < *end
+            && (flusher.needs_file_sync() || log.disk().flush_scope() == FlushScope::File)
+    }
+
+    /// Makes the members' bytes as durable in their segments as they are in the file, and then
+    /// empties it.
+    ///
+    /// A member that fails before has failed its disk, which then refuses the header.
+    pub(super) async fn finish(self) -> io::Result<()> {
+        let Self { members, file, kind, header, .. } = self;
+        for step in members.chunks(members.len().div_ceil(JOURNAL_CHECKPOINT_STEPS).max(1)) {
+            reach(step, |state| state.writer.position(), writer::kick).await;
+        }
+        if kind == JournalKind::Synced && !is_planted(AnyBug::EmptyJournalBeforeFlush) {
+            reach(&members, |state| state.tasks.flusher.durable_position(), flush::request_written)
+                .await;
+        }
+        files::write_header(&file, kind, header).await
+    }
 }
 
 /// Calls `start` for the members that are behind, and waits until `position` has caught up.

@@ -6,21 +6,26 @@
 
 use std::{io, path::PathBuf, rc::Rc, time::Duration};
 
-use super::{bypass, checkpoint, files};
+use super::{bypass, checkpoint::Checkpoint, count_acknowledged, deferred, files};
 use crate::{
     error::Error,
     io::{
         Env,
         buf::{Chain, TailBuf},
+        race,
     },
     limits::{
-        BULK_WRITE_BYTES, COMMIT_DELAY_FACTOR, COMMIT_DELAY_MAX_NS, DIRECT_ALIGNMENT_BYTES,
-        JOURNAL_GROUP_BYTES, JOURNAL_RECORD_BYTES, JOURNAL_SMALL_ENTRY_BYTES,
+        BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_GATHER_MAX_NS, JOURNAL_GROUP_BYTES,
+        JOURNAL_RECORD_BYTES, JOURNAL_SMALL_ENTRY_BYTES,
     },
     log::{
         format::{
             in_memory,
             journal::{Entry, HEADER_BYTES, Header, RECORD_OVERHEAD_BYTES, entry_bytes},
+        },
+        pacing::{
+            commit_delay::{Commit, CommitDelay},
+            route::Route,
         },
         recovery,
         state::{
@@ -31,7 +36,7 @@ use crate::{
                 journal::{Journal, JournalFile, JournalOptions},
             },
         },
-        write::{flush, preallocate},
+        write::flush,
     },
     planted::{AnyBug, is_planted},
     types::Offset,
@@ -60,12 +65,16 @@ struct Committer<E: Env> {
     queued: Vec<Rc<Shared<E>>>,
     taken: Vec<Taken<E>>,
     buffer: TailBuf,
+    /// The checkpoint of the other file, while it keeps pace with the commits.
+    paced: Option<Checkpoint<E>>,
+    delay: CommitDelay,
 }
 
 /// Creates the journal and serves it until it is closed or its disk fails.
 pub(super) async fn run<E: Env>(volume: Volume<E>, kind: JournalKind, options: JournalOptions) {
     let (journal, directory) = (volume.journal(kind), options.directory.display());
     let headers = [(); 2].map(|()| new_header(&volume, kind));
+    journal.share_among(1, files::file_bytes(&options));
     let (files, manifest) = match files::create(&volume, kind, &options, headers).await {
         Ok(created) => created,
         Err(error) => {
@@ -89,7 +98,9 @@ pub(super) async fn run<E: Env>(volume: Volume<E>, kind: JournalKind, options: J
         members: Vec::new(),
         queued: Vec::new(),
         taken: Vec::new(),
-        buffer: TailBuf::unpooled(JOURNAL_RECORD_BYTES),
+        buffer: record_buffer(kind, &options),
+        paced: None,
+        delay: CommitDelay::new(volume.env().monotonic_ns()),
     };
     if let Err(error) = committer.serve().await {
         fail(&volume, &error);
@@ -97,12 +108,22 @@ pub(super) async fn run<E: Env>(volume: Volume<E>, kind: JournalKind, options: J
     journal.end();
 }
 
+/// A direct write from a huge page is one piece of memory for the device, and not one for each
+/// 4 KiB. A small journal has small records, and is not worth 2 MiB.
+fn record_buffer(kind: JournalKind, options: &JournalOptions) -> TailBuf {
+    match kind == JournalKind::Synced && files::file_bytes(options) > JOURNAL_RECORD_BYTES as u64 {
+        true => TailBuf::zeros(JOURNAL_RECORD_BYTES),
+        false => TailBuf::unpooled(JOURNAL_RECORD_BYTES),
+    }
+}
+
 fn new_header<E: Env>(volume: &Volume<E>, kind: JournalKind) -> Header {
     Header { nonce: volume.env().next_u64(), is_padded: kind == JournalKind::Synced }
 }
 
 fn fail<E: Env>(volume: &Volume<E>, error: &io::Error) {
-    let directory = volume.journal_options().map(|options| options.directory.display().to_string());
+    let directory =
+        volume.journal_options().map(|(options, _)| options.directory.display().to_string());
     volume.fail(&format!(
         "{}: cannot write the journal: {error}; the broker refuses writes to this file system \
          until a restart; check the disk and the kernel log, then restart the broker",
@@ -122,9 +143,12 @@ impl<E: Env> Committer<E> {
     async fn serve(mut self) -> io::Result<()> {
         self.journal().open(self.files.clone());
         loop {
-            self.journal().wait_for_work().await;
+            self.journal().wait_for_work(self.paced.is_some()).await;
             if self.journal().may_switch() {
                 self.switch();
+            }
+            if self.journal().is_urgent() {
+                self.finish_checkpoint();
             }
             self.commit().await?;
             if self.journal().is_finished() {
@@ -138,19 +162,28 @@ impl<E: Env> Committer<E> {
         Ok(())
     }
 
-    /// Goes on in the other file, and starts the checkpoint of this one.
+    /// Goes on in the other file, and begins the checkpoint of this one.
     fn switch(&mut self) {
-        let (volume, kind, full) = (self.volume.clone(), self.kind, self.current());
+        let (kind, full) = (self.kind, self.current());
+        self.journal().share_among(self.members.len(), self.file_bytes as u64);
         let members = self.members.drain(..).map(|log| {
             let end = log.state.borrow().tasks.journaled.position(kind);
             (log, end)
         });
         let members = members.collect();
-        let (file, header) = (self.files[full].clone(), new_header(&volume, kind));
+        let (file, header) = (self.files[full].clone(), new_header(&self.volume, kind));
         (self.headers[full], self.position) = (header, HEADER_BYTES);
         self.journal().switch();
+        let before = self.paced.replace(Checkpoint::new(members, file, kind, header));
+        assert!(before.is_none(), "one checkpoint runs at a time");
+    }
+
+    /// Lets the paced checkpoint, if there is one, run to its end without waiting for commits.
+    fn finish_checkpoint(&mut self) {
+        let Some(checkpoint) = self.paced.take() else { return };
+        let (volume, kind) = (self.volume.clone(), self.kind);
         self.volume.env().spawn(async move {
-            match checkpoint::run(members, &file, kind, header).await {
+            match checkpoint.finish().await {
                 Ok(()) => volume.journal(kind).finish_checkpoint(),
                 Err(error) => {
                     fail(&volume, &error);
@@ -163,26 +196,43 @@ impl<E: Env> Committer<E> {
     /// Writes one record and acknowledges its appends.
     async fn commit(&mut self) -> io::Result<()> {
         self.take_queued();
+        let large_bytes = self.journal().take_large_bytes();
         if self.taken.is_empty() {
             return Ok(());
         }
         let began_ns = self.volume.env().monotonic_ns();
         self.write_record().await?;
-        let kind = self.kind;
-        self.taken.drain(..).for_each(|taken| acknowledge(&taken.log, kind, taken.end));
-        if self.file_bytes - self.position < JOURNAL_RECORD_BYTES.min(self.file_bytes / 4) {
-            self.journal().request_checkpoint(self.journal().generation());
+        let (kind, ended_ns) = (self.kind, self.volume.env().monotonic_ns());
+        let mut commit = Commit { began_ns, ended_ns, records: 0, bytes: 0 };
+        for taken in self.taken.drain(..) {
+            commit.bytes += taken.bytes.len() as u64;
+            commit.records += acknowledge(&taken.log, kind, taken.end);
         }
-        // A client with one request in flight has queued nothing, and would gain nothing.
-        if kind == JournalKind::Synced && self.journal().has_queued() {
-            let busy_ns = self.volume.env().monotonic_ns() - began_ns;
-            let delay_ns =
-                (busy_ns * COMMIT_DELAY_FACTOR).min(COMMIT_DELAY_MAX_NS.saturating_sub(busy_ns));
-            if delay_ns > 0 {
-                self.volume.env().sleep(Duration::from_nanos(delay_ns)).await;
-            }
+        self.start_segment_work(commit);
+        let delay_ns = if kind == JournalKind::Synced { self.delay.after(commit) } else { 0 };
+        if large_bytes > 0 && self.journal().route() == Route::Gathered {
+            // Producers answer each acknowledgement with another batch, which may be a bit smaller.
+            let longest = Duration::from_nanos((ended_ns - began_ns).min(JOURNAL_GATHER_MAX_NS));
+            let bytes = large_bytes.min(commit.bytes).saturating_sub(JOURNAL_SMALL_ENTRY_BYTES - 1);
+            race(self.journal().gather(bytes), self.volume.env().sleep(longest)).await;
+        } else if delay_ns > 0 && self.journal().has_queued() {
+            // A client with one request in flight has queued nothing, and would gain nothing.
+            self.volume.env().sleep(Duration::from_nanos(delay_ns)).await;
         }
         Ok(())
+    }
+
+    /// Starts the writes that are due after `commit`, so that each delays at most the next commit.
+    fn start_segment_work(&mut self, commit: Commit) {
+        self.journal().count_commit(commit.ended_ns);
+        deferred::start_next(self.journal(), commit.bytes);
+        let (used, capacity) = (self.position - HEADER_BYTES, self.file_bytes - HEADER_BYTES);
+        if self.paced.as_mut().is_some_and(|paced| paced.advance(used, capacity)) {
+            self.finish_checkpoint();
+        }
+        if self.file_bytes - self.position < JOURNAL_RECORD_BYTES.min(self.file_bytes / 4) {
+            self.journal().request_paced_checkpoint();
+        }
     }
 
     async fn write_record(&mut self) -> io::Result<()> {
@@ -203,30 +253,35 @@ impl<E: Env> Committer<E> {
         file.write_journal(&record, at, is_synced).await
     }
 
-    /// Fills `taken` from the queue. The logs that get no entry write to their segments.
+    /// Fills `taken` from the queue. The other logs wait for the next record, or write to their
+    /// segments.
     fn take_queued(&mut self) {
         let (kind, mut queued) = (self.kind, std::mem::take(&mut self.queued));
         self.journal().take_queued(&mut queued);
-        let group_bytes: u64 = queued.iter().map(|log| new_bytes(&log.state.borrow(), kind)).sum();
-        // Large groups would be written twice, and gain little from fewer requests.
-        let entry_max = match kind {
-            _ if group_bytes <= JOURNAL_GROUP_BYTES => u64::MAX,
-            JournalKind::Synced => JOURNAL_SMALL_ENTRY_BYTES,
-            JournalKind::Cached => BULK_WRITE_BYTES,
-        };
-        let free_bytes = JOURNAL_RECORD_BYTES.min(self.file_bytes - self.position);
-        let mut free_bytes = free_bytes.saturating_sub(RECORD_OVERHEAD_BYTES);
+        let group_bytes = || queued.iter().map(|log| new_bytes(&log.state.borrow(), kind));
+        // A write to a segment is all that these need, so a copy would gain them little.
+        let is_bulk =
+            kind == JournalKind::Cached && group_bytes().sum::<u64>() > JOURNAL_GROUP_BYTES;
+        let entry_max = if is_bulk { BULK_WRITE_BYTES } else { u64::MAX };
+        let record_bytes = JOURNAL_RECORD_BYTES.min(self.file_bytes - self.position);
+        let record_bytes = record_bytes.saturating_sub(RECORD_OVERHEAD_BYTES);
+        let mut free_bytes = record_bytes;
         for log in queued.drain(..) {
-            log.state.borrow_mut().tasks.journaled.dequeue(kind);
             let bytes = new_bytes(&log.state.borrow(), kind);
+            let size = entry_bytes(directory_name(&log), in_memory(bytes));
+            let is_wanted =
+                size <= record_bytes && bytes < entry_max && !self.journal().is_closing();
+            if is_wanted && size > free_bytes {
+                self.journal().push(&log);
+                continue;
+            }
+            log.state.borrow_mut().tasks.journaled.dequeue(kind);
             if bytes == 0 {
                 continue;
             }
-            let size = entry_bytes(directory_name(&log), in_memory(bytes));
-            let is_wanted = size <= free_bytes && bytes < entry_max;
-            if is_wanted && !self.journal().is_closing() && self.try_take(&log, bytes) {
+            if is_wanted && self.try_take(&log, bytes) {
                 free_bytes -= size;
-                preallocate::start_ahead(&log);
+                deferred::plan(&log, self.journal());
             } else {
                 bypass(&log, kind);
             }
@@ -267,17 +322,21 @@ fn directory_name<E: Env>(log: &Shared<E>) -> &str {
     name.expect("a partition's directory is named after its topic")
 }
 
-fn acknowledge<E: Env>(log: &Rc<Shared<E>>, kind: JournalKind, end: Offset) {
-    let offsets = {
+/// Returns the number of offsets that were not acknowledged before.
+fn acknowledge<E: Env>(log: &Rc<Shared<E>>, kind: JournalKind, end: Offset) -> u64 {
+    let (before, offsets) = {
         let mut state = log.state.borrow_mut();
         // `flush.messages` may have become 1 meanwhile, and then a flush has been requested.
         let suffices = kind == JournalKind::Synced || !state.settings.flushes_every_message();
         if state.status.has_failed() || !suffices {
-            return;
+            return 0;
         }
+        let before = state.offsets.ack_end();
         state.offsets.acknowledge(end);
-        state.offsets
+        (before, state.offsets)
     };
     flush::schedule(log);
+    count_acknowledged(log);
     log.notify_listener(&offsets);
+    offsets.ack_end().distance_from(before).unsigned_abs()
 }

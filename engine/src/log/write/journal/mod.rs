@@ -12,6 +12,7 @@
 
 mod checkpoint;
 mod commit;
+mod deferred;
 mod files;
 
 use std::{io, rc::Rc};
@@ -19,33 +20,45 @@ use std::{io, rc::Rc};
 use super::{flush, writer};
 use crate::{
     io::{DiskFile, Env},
-    limits::SEGMENT_WRITE_BYTES,
+    limits::{JOURNAL_SMALL_ENTRY_BYTES, SEGMENT_WRITE_BYTES},
     log::state::{Shared, tasks::journaled::JournalKind, volume::Volume},
     planted::{AnyBug, is_planted},
 };
+pub(crate) use deferred::write_soon;
 
-/// Sends a log's new appends to the journal if there is one, and else to its segment.
-pub(crate) fn route<E: Env>(shared: &Rc<Shared<E>>) {
+/// Sends a log's new batch of `bytes` to the journal or to its segment.
+pub(crate) fn route<E: Env>(shared: &Rc<Shared<E>>, bytes: u64) {
     let volume = &shared.volume;
     let kind = JournalKind::of(&shared.state.borrow().settings);
     let journal = volume.journal(kind);
     if !journal.is_open() {
-        if let Some(options) = volume.journal_options()
-            && journal.count_append(shared.env.monotonic_ns(), options.from_appends_per_s)
+        if let Some((options, node)) = volume.journal_options()
+            && journal.count_append(shared.env.monotonic_ns(), options.from_appends_per_s, node)
         {
             shared.env.spawn(commit::run(volume.clone(), kind, options.clone()));
         }
         return bypass(shared, kind);
     }
-    let (must_queue, unwritten_bytes) = {
-        let mut state = shared.state.borrow_mut();
-        (state.tasks.journaled.try_enqueue(kind), state.unwritten_bytes())
-    };
-    if must_queue {
+    if kind == JournalKind::Synced && bytes >= JOURNAL_SMALL_ENTRY_BYTES {
+        let now_ns = shared.env.monotonic_ns();
+        let end = shared.state.borrow().offsets.log_end();
+        shared.state.borrow_mut().tasks.journaled.begin_sample(end, now_ns);
+        // The largest batches would be written to their segments right after the journal.
+        if journal.choose_route(bytes, now_ns).skips_journal() || bytes >= SEGMENT_WRITE_BYTES {
+            return bypass(shared, kind);
+        }
+    }
+    if shared.state.borrow_mut().tasks.journaled.try_enqueue(kind) {
         journal.push(shared);
     }
-    if unwritten_bytes >= SEGMENT_WRITE_BYTES {
-        writer::kick(shared);
+}
+
+/// Tells the choice of the route how long a large batch has waited, if it is acknowledged now.
+pub(super) fn count_acknowledged<E: Env>(shared: &Shared<E>) {
+    let state = &mut *shared.state.borrow_mut();
+    if let Some(since_ns) = state.tasks.journaled.end_sample(state.offsets.ack_end()) {
+        let waited_ns = shared.env.monotonic_ns() - since_ns;
+        shared.volume.journal(JournalKind::Synced).count_wait(waited_ns);
     }
 }
 
