@@ -109,6 +109,15 @@ pub(crate) const TRIAL_PERIODS_MAX: u32 = 32;
 /// An option takes over if its trial scores so many times as high as the period before.
 pub(crate) const TRIAL_MARGIN: f64 = 1.1;
 
+/// A shard with so many logs leaves their active segments unsealed at a clean shutdown.
+pub(crate) const UNSEALED_CLOSE_FROM_LOGS: usize = 256;
+
+/// It still seals a segment that ends in more preallocated bytes than this, which startup reads.
+pub(crate) const UNSEALED_CLOSE_ZEROS_BYTES: u64 = 256 << 10;
+
+/// It writes a recovery point if startup would scan more bytes of batches than this.
+pub(crate) const UNSEALED_CLOSE_SCAN_BYTES: u64 = 64 << 10;
+
 /// Partitions of a fetch that are read in one round, and whose owners are asked at a time.
 pub const PARTITIONS_READ_AT_ONCE: usize = 1024;
 

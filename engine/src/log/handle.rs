@@ -264,6 +264,11 @@ impl<E: Env> Log<E> {
         close::close(&self.shared).await
     }
 
+    /// As [`Log::close`], for one of many logs: the next startup may scan a few of its batches.
+    pub(crate) async fn close_quickly(&self) -> Result<()> {
+        close::close_quickly(&self.shared).await
+    }
+
     /// Closes the log and durably removes the batch that holds offset `to`, and all behind it. This
     /// handle is not to be read from meanwhile, nor used afterwards: [`Log::open`] goes on.
     ///

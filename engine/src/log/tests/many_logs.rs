@@ -1,4 +1,4 @@
-//! What the recovery of many logs costs after a kill, and what it still guarantees.
+//! What it costs to close many logs and to recover them after a kill, and what is still guaranteed.
 
 use std::{cell::RefCell, rc::Rc, time::Duration};
 
@@ -132,4 +132,38 @@ fn a_byte_far_into_the_zeros_is_truncated() {
     let (log, report) = world.open(&Settings::default());
     assert!(report.cut_bytes > 0);
     assert_eq!(world.sim.disk().content(&file(LOG)), Some(world.read_all(&log)));
+}
+
+/// Closes a log with `batches` of 1 KB as one of many. Returns the count of syncs and its batches.
+fn close_quickly(world: &World, batches: usize) -> (u64, Vec<u8>) {
+    let (log, _) = world.open(&Settings::default());
+    (0..batches).for_each(|_| _ = world.append(&log, &[&[7; 1_000]]));
+    let (syncs, bytes) = (world.sim.disk().syncs(), world.read_all(&log));
+    world.sim.block_on(async move { log.close_quickly().await }).expect("closed");
+    (world.sim.disk().syncs() - syncs, bytes)
+}
+
+#[test]
+fn one_of_many_logs_closes_with_few_syncs_and_leaves_little_to_scan() {
+    // A seal is only for the log that has preallocated a lot.
+    for (batches, most_syncs, is_scanned) in [(3, 1, true), (100, 5, false), (200, 12, false)] {
+        let world = World::fresh();
+        let (syncs, bytes) = close_quickly(&world, batches);
+        assert!(syncs <= most_syncs, "{batches}: {syncs}");
+        let has_seal = world.files().iter().any(|(name, _)| name.ends_with(".seal"));
+        assert_eq!(has_seal, batches == 200);
+        let world = world.power_cut();
+        let (log, report) = world.open(&Settings::default());
+        assert_eq!((report.scanned_bytes > 0, report.cut_bytes), (is_scanned, 0), "{batches}");
+        assert_eq!(world.read_all(&log), bytes);
+    }
+}
+
+#[test]
+fn a_corrupt_last_batch_is_not_taken_for_a_torn_write_after_a_close_without_a_seal() {
+    let world = World::fresh();
+    let (_, bytes) = close_quickly(&world, 3);
+    world.sim.disk().edit(&file(LOG), |content| content[bytes.len() - 5] ^= 0xFF);
+    let (_, report) = world.power_cut().open(&Settings::default());
+    assert_eq!((report.damage.len(), report.cut_bytes), (1, 0));
 }

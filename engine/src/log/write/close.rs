@@ -1,13 +1,15 @@
 //! Closes a log cleanly: flushes all appends and seals every segment, so that the next startup
-//! scans no batch.
+//! scans no batch. A shard with many logs skips the seal of the active segment, which costs far
+//! more than a short scan.
 
 use std::{io, rc::Rc};
 
-use super::{checkpoint, flush, journal, seal};
+use super::{checkpoint, flush, journal, recovery_point, seal};
 use crate::{
     error::{Error, Kind, Result},
-    io::Env,
-    log::state::Shared,
+    io::{DiskFile, Env},
+    limits::{UNSEALED_CLOSE_SCAN_BYTES, UNSEALED_CLOSE_ZEROS_BYTES},
+    log::state::{Shared, segment::Segment},
     types::Offset,
 };
 
@@ -18,6 +20,36 @@ pub(crate) async fn close<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
     }
     drain(shared).await?;
     seal_last(shared).await.map_err(|error| fail(shared, &error))
+}
+
+/// As [`close`], but the active segment stays unsealed if startup then has little to read. It is as
+/// durable, and the checkpoint still tells startup where the log ends.
+pub(crate) async fn close_quickly<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
+    if !refuse_appends(shared) {
+        return Ok(());
+    }
+    drain(shared).await?;
+    leave_unsealed(shared).await.map_err(|error| fail(shared, &error))
+}
+
+async fn leave_unsealed<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
+    let (file, size, unscanned_bytes) = {
+        let mut state = shared.state.borrow_mut();
+        let may_stay = !state.tasks.out_of_space.is_active() && recovery_point::may_begin(&state);
+        let segment = state.active();
+        // A recycled file ends in deleted records.
+        let may_stay = may_stay && segment.guard.is_none() && needs_seal(segment);
+        let file = segment.file.clone().filter(|_| may_stay);
+        (file, segment.size, segment.bytes_since_recovery_point())
+    };
+    match file {
+        Some(file) if file.length().await? <= size + UNSEALED_CLOSE_ZEROS_BYTES => {}
+        _ => return seal_last(shared).await,
+    }
+    if unscanned_bytes > UNSEALED_CLOSE_SCAN_BYTES {
+        recovery_point::write_at_close(shared).await?;
+    }
+    checkpoint::write(shared).await
 }
 
 /// As [`close`], but a lack of space or descriptors is no failure. The unwritten batches were not
@@ -92,11 +124,15 @@ fn complete_active<E: Env>(shared: &Shared<E>) -> Option<Offset> {
     let mut state = shared.state.borrow_mut();
     let producers = state.producers.clone();
     let segment = state.active();
-    let unchanged = segment.seal().is_some_and(|record| record.size == segment.size)
-        && segment.preallocated == segment.size;
-    if segment.size == 0 || unchanged {
+    if !needs_seal(segment) {
         return None;
     }
     segment.complete(Some(producers));
     Some(segment.base)
+}
+
+fn needs_seal<F>(active: &Segment<F>) -> bool {
+    let unchanged = active.seal().is_some_and(|record| record.size == active.size)
+        && active.preallocated == active.size;
+    active.size > 0 && !unchanged
 }

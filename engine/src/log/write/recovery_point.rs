@@ -34,6 +34,14 @@ pub(crate) fn is_due<E: Env>(state: &State<E>, is_idle: bool) -> bool {
 
 /// Writes the point of the log's end, once that is durable; none while a seal is to come.
 pub(crate) async fn write<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
+    if shared.state.borrow().status.has_ended() {
+        return Ok(());
+    }
+    write_at_close(shared).await
+}
+
+/// As [`write()`], also for a log that has ended. Only the task that closes it may call this then.
+pub(super) async fn write_at_close<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
     let Some(point) = begin(&mut shared.state.borrow_mut(), shared.env.wall_ms()) else {
         return Ok(());
     };
@@ -45,7 +53,7 @@ pub(crate) async fn write<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
 }
 
 fn begin<E: Env>(state: &mut State<E>, now_ms: i64) -> Option<RecoveryPoint> {
-    if !may_begin(state) || state.status.has_ended() || state.active().size == 0 {
+    if !may_begin(state) || state.active().size == 0 {
         return None;
     }
     assert!(!state.status.is_corrupt(), "a corrupt log is not written to");

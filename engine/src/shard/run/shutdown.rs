@@ -13,7 +13,7 @@ use std::{
 use crate::{
     error::{Error, Kind, Result},
     io::{Env, race},
-    limits::{CLOSE_DEADLINE_MS, LOGS_CLOSED_AT_ONCE},
+    limits::{CLOSE_DEADLINE_MS, LOGS_CLOSED_AT_ONCE, UNSEALED_CLOSE_FROM_LOGS},
     shard::{
         Shard, messaging::frame::Header, partition::Partition, requests::Stop, sync::signal::Signal,
     },
@@ -66,8 +66,8 @@ impl<E: Env> Shard<E> {
         }
     }
 
-    /// Flushes and closes every log, so that the next start reads no batch of it. Returns the first
-    /// failure; the others are closed all the same.
+    /// Flushes and closes every log, so that the next start reads few batches, if any. Returns
+    /// the first failure; the others are closed all the same.
     pub async fn close(&self) -> Result<()> {
         self.begin_stop();
         self.end_all_coordinators();
@@ -95,7 +95,7 @@ impl<E: Env> Shard<E> {
             ended: Signal::default(),
         });
         for _ in 0..count.min(LOGS_CLOSED_AT_ONCE) {
-            self.env().spawn(close_remaining(closing.clone()));
+            self.env().spawn(close_remaining(closing.clone(), count >= UNSEALED_CLOSE_FROM_LOGS));
         }
         let deadline = Duration::from_millis(CLOSE_DEADLINE_MS);
         race(closing.ended.wait(), self.env().sleep(deadline)).await;
@@ -113,11 +113,13 @@ impl<E: Env> Shard<E> {
     }
 }
 
-async fn close_remaining<E: Env>(closing: Rc<Closing<E>>) {
+async fn close_remaining<E: Env>(closing: Rc<Closing<E>>, has_many: bool) {
     loop {
         let Some(partition) = closing.waiting.borrow_mut().pop() else { return };
         partition.resign();
-        if let Err(error) = partition.log().close().await {
+        let log = partition.log();
+        let closed = if has_many { log.close_quickly().await } else { log.close().await };
+        if let Err(error) = closed {
             let mut first = closing.outcome.borrow_mut();
             if first.is_ok() {
                 *first = Err(error);

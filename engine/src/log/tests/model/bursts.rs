@@ -79,6 +79,7 @@ async fn chore(log: Log<FakeEnv>, which: usize) {
 
 async fn end(log: Log<FakeEnv>, how: usize) {
     let _may_have_failed = match how {
+        0 if log.offsets().log_end().0 % 2 == 1 => log.close_quickly().await,
         0 => log.close().await,
         1 => log.quiesce().await,
         _ => log.delete().await,

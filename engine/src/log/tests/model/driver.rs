@@ -188,7 +188,10 @@ pub(super) fn live(sim: &Sim, partitions: &mut [Partition], random: &mut Random)
     if end == End::CleanStop {
         for partition in partitions.iter() {
             let log = partition.log.clone();
-            let closed = sim.block_on(async move { log.close().await });
+            let closed = sim.block_on(async move {
+                let is_quick = log.offsets().log_end().0 % 2 == 1;
+                if is_quick { log.close_quickly().await } else { log.close().await }
+            });
             assert!(closed.is_ok() || partition.log.failure().is_some(), "{closed:?}");
         }
     }
