@@ -22,7 +22,7 @@ use crate::{
     },
 };
 
-const HUGE_PAGE_BYTES: usize = 2 << 20;
+pub(super) const HUGE_PAGE_BYTES: usize = 2 << 20;
 /// A mapping of this size holds an aligned huge page, wherever it begins.
 const MAPPED_BYTES: usize = 2 * HUGE_PAGE_BYTES;
 
@@ -163,6 +163,19 @@ pub(super) fn discard_pages(block: &mut Block) {
 pub(super) fn whole_pages(address: usize, capacity: usize, page_bytes: usize) -> Range<usize> {
     let start = (address.next_multiple_of(page_bytes) - address).min(capacity);
     start..start + (capacity - start) / page_bytes * page_bytes
+}
+
+/// Has the kernel provide the pages of `range` in a block of a mapping. Before Linux 5.14 this does
+/// nothing, and the pages come at their first use.
+pub(super) fn populate(block: NonNull<Block>, range: Range<usize>) {
+    // SAFETY: the caller holds a handle, so the block is alive.
+    let block = unsafe { block.as_ref() };
+    assert!(block.page.is_some() && range.end <= block.capacity, "the range is in a mapping");
+    // SAFETY: the range lies in the block, and the advice does not change what it holds.
+    unsafe {
+        let start = block.memory.as_ptr().add(range.start);
+        libc::madvise(start.cast(), range.len(), libc::MADV_POPULATE_WRITE);
+    }
 }
 
 /// Gives up a block to which no other handle is left.
