@@ -145,9 +145,16 @@ fn a_loss_is_remembered_for_a_coordinator_that_is_offline_until_the_next_restart
     assert_eq!(append_records(at, &[("key", "new"); 150]), 0);
     broker.kill();
     fs::write(&identity, intact).expect("our own file");
+    let file = broker.data_dir().join("millrace.log-ends.0");
+    let ends = fs::read(&file).expect("the ends are stored");
+    fs::write(&file, "corrupt").expect("our own file");
+    broker.restart();
+    eventually("it is logged", || broker.log().contains("log-ends.0 is corrupt").then_some(()));
+    broker.kill();
+    fs::write(&file, ends).expect("our own file");
     broker.restart();
     finish(at, GROUP, 0..150);
-    assert!(!broker.data_dir().join("millrace.log-ends.0").exists());
+    assert!(!file.exists());
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::{
     },
     io::{Env, race},
     limits::{SHARE_RETRY_PAUSE, SHARE_TRUNCATION_WAIT},
-    shard::{Shard, requests::Request},
+    shard::{Shard, requests::Request, sync::join::Join},
     types::{Offset, PartitionIndex, ShardId, TopicPartition},
 };
 
@@ -68,12 +68,16 @@ impl<E: Env> Shard<E> {
         for &coordinator in &coordinators {
             self.ask(self.owner(coordinator), NoteEnds(coordinator, ends.clone())).await;
         }
-        let truncating = async {
-            for &coordinator in &coordinators {
-                self.ask(self.owner(coordinator), ApplyEnds(coordinator)).await;
+        let (shard, all, applied) = (self.clone(), coordinators.clone(), Join::<()>::new(1));
+        let slot = applied.slot(0);
+        // It goes on after the wait, so that a slow coordinator does not leave the later ones out.
+        self.env().spawn(async move {
+            for coordinator in all {
+                shard.ask(shard.owner(coordinator), ApplyEnds(coordinator)).await;
             }
-        };
-        race(truncating, self.env().sleep(SHARE_TRUNCATION_WAIT)).await;
+            drop(slot);
+        });
+        race(applied.settled(), self.env().sleep(SHARE_TRUNCATION_WAIT)).await;
         for coordinator in coordinators {
             self.ask(self.owner(coordinator), StoreEnds(coordinator)).await;
         }
@@ -92,11 +96,13 @@ impl<E: Env> Shard<E> {
         coordinator: TopicPartition,
     ) -> Result<(), Refusal> {
         let groups = &self.inner.groups;
-        let ends = match groups.log_ends.borrow().get(&coordinator) {
-            None => return Ok(()),
-            Some(_) if !groups.has(coordinator) => return Err(Refusal::NotCoordinator),
-            Some(ends) => ends.clone(),
-        };
+        if !groups.log_ends.borrow().contains_key(&coordinator) {
+            return Ok(());
+        }
+        if !groups.has(coordinator) || Box::pin(self.load_ends(coordinator)).await.is_err() {
+            return Err(Refusal::NotCoordinator);
+        }
+        let Some(ends) = groups.log_ends.borrow().get(&coordinator).cloned() else { return Ok(()) };
         let truncated = self.ask_groups_of(coordinator, Truncate(ends.clone())).await?;
         for name in truncated.into_iter().map(|id| self.name_of(id)) {
             crate::notice!(
@@ -132,7 +138,6 @@ impl<E: Env> Request<E> for NoteEnds {
     type Response = ();
 
     async fn serve(self, shard: Shard<E>) {
-        shard.load_ends(self.0).await;
         shard.inner.groups.log_ends.borrow_mut().entry(self.0).or_default().push(self.1);
     }
 }
