@@ -6,6 +6,7 @@ pub mod groups;
 mod kafka;
 mod planned;
 mod products;
+mod queues;
 mod secured;
 pub mod sides;
 mod suspended;

@@ -205,7 +205,12 @@ impl Rules {
 
 /// Gives some APIs an unknown key. Each entry has seven bytes, and follows the count.
 fn without_newer_apis(frame: &[u8]) -> Vec<u8> {
-    let newer = [ApiId::DescribeClientQuotas, ApiId::DescribeCluster, ApiId::ListTransactions];
+    let newer = [
+        ApiId::DescribeClientQuotas,
+        ApiId::DescribeCluster,
+        ApiId::ListTransactions,
+        ApiId::ListConfigResources,
+    ];
     let (mut frame, count) = (frame.to_vec(), usize::from(frame[6]).saturating_sub(1));
     for entry in frame[7..].chunks_exact_mut(7).take(count) {
         if newer.iter().any(|it| it.code().to_be_bytes() == entry[..2]) {

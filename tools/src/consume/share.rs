@@ -46,7 +46,8 @@ pub struct Sharing {
     #[arg(conflicts_with = "skip_message_on_error")]
     pub(super) share: bool,
     /// With --share, print each available record once, then release them all and exit; that uses
-    /// one delivery attempt of each, but never the last
+    /// one delivery attempt of each, but never the last. It waits for a first record, so pass
+    /// --timeout-ms if the queue may be empty or stalled
     #[arg(long, requires = "share", conflicts_with = "reject")]
     release: bool,
     /// With --share, reject each record instead

@@ -38,7 +38,7 @@ use super::{
     selection::{Selection, TopicFlags},
     sides::{Side, SideFlags},
     sync::{
-        self, Scope,
+        self, Scope, group_settings,
         groups::Survey,
         notes::{self, Notes},
         offsets::{self, Depth},
@@ -78,8 +78,13 @@ impl Check {
         let (sides, selection) = (self.sides.sides()?, self.topics.selection()?);
         let (mut source, mut target) = (sides.source.admin()?, connect_target(&sides.target)?);
         let names = selected(&mut source, &selection)?;
-        let wanted =
-            Move { selection: &selection, names: &names, scope: &self.scope, factor: None };
+        let wanted = Move {
+            source: &sides.source,
+            selection: &selection,
+            names: &names,
+            scope: &self.scope,
+            factor: None,
+        };
         let mut report = examine(&mut source, &mut target, &wanted)?;
         if report.problems.is_empty() {
             report.add_copies(&mut target, &names)?;
@@ -137,6 +142,7 @@ pub fn selected(admin: &mut Admin, selection: &Selection) -> Outcome<Vec<String>
 /// What is to be moved.
 #[derive(Debug)]
 pub struct Move<'a> {
+    pub source: &'a Side,
     pub selection: &'a Selection,
     /// The sorted names of the topics.
     pub names: &'a [String],
@@ -166,7 +172,11 @@ pub fn examine(source: &mut Admin, target: &mut Admin, wanted: &Move<'_>) -> Out
     let (is_movable, partitions) = (report.problems.is_empty(), partitions(source, &names)?);
     let mut results = vec![
         report.add_settings(source, &names),
-        report.add_groups((source, target), (&partitions, wanted.scope), false),
+        report.add_groups(
+            (wanted.source, source, target),
+            (&names, &partitions, wanted.scope),
+            false,
+        ),
         report.add_users(source, target),
         report.add_access((source, target), &names, wanted.scope),
     ];
@@ -181,17 +191,17 @@ pub fn examine(source: &mut Admin, target: &mut Admin, wanted: &Move<'_>) -> Out
     Ok(report)
 }
 
-/// Examines a return to Millrace, whose `target` has the topics already.
+/// Examines a return to Millrace, whose `target` has the topics already. `side` is `source`.
 pub fn examine_return(
-    source: &mut Admin,
-    target: &mut Admin,
+    side: &Side,
+    (source, target): (&mut Admin, &mut Admin),
     names: &[&str],
     scope: &Scope,
 ) -> Outcome<Report> {
     let (mut report, partitions) = (Report::default(), partitions(source, names)?);
     report.add_permissions((source, target), names, scope)?;
     report.refuse_problems()?;
-    report.add_groups((source, target), (&partitions, scope), true)?;
+    report.add_groups((side, source, target), (names, &partitions, scope), true)?;
     report.add_users(source, target)?;
     report.add_fence(source, names, &partitions)?;
     let retentions = tombstone_retentions(source, names)?;
@@ -231,6 +241,11 @@ impl Report {
     /// The groups of which a warning says that their offsets will differ.
     pub fn warned_groups(&self) -> &BTreeSet<String> {
         &self.conflicts
+    }
+
+    /// The warnings without their prefix.
+    pub fn findings(&self) -> &[String] {
+        &self.warnings
     }
 
     pub fn fence(&self) -> &str {
@@ -421,8 +436,8 @@ impl Report {
 
     fn add_groups(
         &mut self,
-        (source, target): (&mut Admin, &mut Admin),
-        (partitions, scope): (&Partitions, &Scope),
+        (side, source, target): (&Side, &mut Admin, &mut Admin),
+        (names, partitions, scope): (&[&str], &Partitions, &Scope),
         is_return: bool,
     ) -> Result<()> {
         let listed = source.survey_groups(false)?;
@@ -444,8 +459,11 @@ impl Report {
         }
         self.add_missing("target", Read, "group", denied);
         let ends = partitions.iter().map(|key| (key.clone(), i64::MAX)).collect_map();
-        let rules = Rules { is_plan: true, is_return, ..Rules::default() };
-        for (id, line) in reconcile((&theirs, &ours), &ends, rules).differences {
+        let rules =
+            Rules { is_plan: true, is_return, lowers_share_groups: true, ..Rules::default() };
+        let offsets = reconcile((&theirs, &ours), &ends, rules);
+        self.warnings.extend(offsets.lowered);
+        for (id, line) in offsets.differences {
             self.conflicts.insert(id);
             self.warnings.push(line);
         }
@@ -457,6 +475,8 @@ impl Report {
         self.warnings
             .extend(none_of(what, moving.filter(|it| it.1.is_share()).map(|it| it.0)).err());
         self.warnings.extend(offsets::doubts(&theirs, scope.groups()));
+        let (admins, groups) = ((source, target), (&theirs, &ours));
+        self.warnings.extend(group_settings::warnings(&mut side.links(), admins, groups, names)?);
         Ok(())
     }
 

@@ -156,7 +156,8 @@ impl Follower {
         }
         let sync_target = sides.target.only_while_copying().quiet_admin()?;
         let copier = Arc::new(Copier::start(sides, selection.clone(), options)?);
-        let (syncer, (retries, late, lifted)) = (Syncer::new(scope), Default::default());
+        let syncer = Syncer::new(scope, &sides.source);
+        let (retries, late, lifted) = Default::default();
         Ok(Self { copier, source, target, sync_target, selection, syncer, retries, late, lifted })
     }
 

@@ -8,7 +8,7 @@ use std::{
 use clap::{ArgGroup, Args};
 use millrace_net::{
     client::{
-        admin::Admin, config::ClientConfig, error::ClientError, mirror::Connection,
+        admin::Admin, config::ClientConfig, error::ClientError, links::Links, mirror::Connection,
         security::ClientSecurity,
     },
     wire::mirror::COPYING_CLIENT_SUFFIX,
@@ -115,6 +115,11 @@ impl Side {
     /// Connects to one of its brokers.
     pub fn connect(&self, address: &str) -> Result<Connection, ClientError> {
         Connection::open(address, &self.config, &self.security)
+    }
+
+    /// Links for the requests that the admin client lacks. They connect at their first use.
+    pub fn links(&self) -> Links {
+        Links::secured(self.config.clone(), &self.security)
     }
 
     /// Connects an admin client that reports long retries on standard error.

@@ -34,7 +34,9 @@ use crate::{
             },
             shown,
         },
+        sides::Side,
         sync::{
+            group_settings,
             notes::Notes,
             settings::{MIN_ISR, SIZE_LIMIT, TIMESTAMP_DIFFERENCE, is_fence, with_old_format},
             topic_settings,
@@ -47,7 +49,7 @@ const AFTER: &str = "message.timestamp.after.max.ms";
 
 /// Fails if the return cannot work. Returns a line for each way in which Kafka will differ.
 /// Earlier attempts may have sent records of the topics that have `begun`.
-pub fn examine(executor: &mut Executor, begun: &Topics) -> Outcome<Vec<String>> {
+pub fn examine(executor: &mut Executor, millrace: &Side, begun: &Topics) -> Outcome<Vec<String>> {
     let queries = [
         Copies,
         Originals,
@@ -83,6 +85,8 @@ pub fn examine(executor: &mut Executor, begun: &Topics) -> Outcome<Vec<String>> 
     let is_idle = |id: &String| facts.source.groups.get(id).is_none_or(|it| !it.has_members);
     lines.extend(differences.into_iter().filter(|it| is_idle(&it.0)).map(|it| it.1));
     lines.extend(differing_settings(pair, &names)?);
+    let admins = (&mut pair.target, &mut pair.source);
+    lines.extend(group_settings::warnings(&mut millrace.links(), admins, groups, &names)?);
     Ok(lines)
 }
 

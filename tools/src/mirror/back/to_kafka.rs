@@ -74,7 +74,7 @@ pub fn run(mut pair: Pair, sides: &Sides, topics: &Topics, flags: &MoveFlags) ->
     topics.show(&format!("Return from {} to {}", sides.target, sides.source));
     let names = topics.owned_names();
     let mut executor = Executor::new((pair, sides), &names, flags, &STEPS)?;
-    let lines = plan::examine(&mut executor, &begun)?;
+    let lines = plan::examine(&mut executor, &sides.target, &begun)?;
     list(lines.iter().cloned());
     say(topics.streams_advice("The records get new offsets"));
     STEPS.confirm(flags.yes)?;

@@ -65,7 +65,7 @@ pub fn run(sides: &Sides, topics: &Topics, flags: &MoveFlags) -> Outcome {
     refuse_diverged(&ends, &detached)?;
     topics.show(&format!("Return from {} to {}", sides.source, sides.target));
     say("Topic settings, ACLs and quotas are copied back too.");
-    let report = check::examine_return(new, old, &topics.names(), &flags.scope)?;
+    let report = check::examine_return(&sides.source, (new, old), &topics.names(), &flags.scope)?;
     let plan = handover::confirm(&mut pair, topics.owned_names(), &report, flags)?;
 
     let Pair { source: new, target: old, source_id: new_id } = &mut pair;

@@ -34,9 +34,9 @@ use crate::{
             shown,
         },
         selection::Selection,
-        sides::Sides,
+        sides::{Side, Sides},
         sync::{
-            self, Scope, Syncer,
+            self, Scope, Syncer, group_settings,
             notes::Notes,
             offsets::{self, Depth, Known},
         },
@@ -181,17 +181,17 @@ impl Executor {
             }
             Request::StopCopier => self.copier = None,
             Request::CopySettings => {
-                Syncer::new(self.scope.clone()).copy_settings(
+                Syncer::new(self.scope.clone(), &self.sides.source).copy_settings(
                     source,
                     target,
                     &topics.partitions(),
                 )?;
             }
             Request::CopyGroupSettings(Role::Target, ids) => {
-                list(sync::groups::copy_settings(source, target, ids)?);
+                copy_group_settings(&self.sides.source, (source, target), ids)?;
             }
             Request::CopyGroupSettings(Role::Source, ids) => {
-                list(sync::groups::copy_settings(target, source, ids)?);
+                copy_group_settings(&self.sides.target, (target, source), ids)?;
             }
             Request::EditOffsets(Role::Source, edits) => {
                 edits.iter().try_for_each(|edit| offsets::apply(source, edit))?;
@@ -328,6 +328,17 @@ impl Executor {
         }
         Ok(groups)
     }
+}
+
+/// Copies the settings of `ids`, and of the groups that have nothing else. `side` is `from`.
+fn copy_group_settings(
+    side: &Side,
+    (from, to): (&mut Admin, &mut Admin),
+    ids: &[String],
+) -> Outcome {
+    let unstarted = group_settings::unstarted(&mut side.links(), from, to)?;
+    list(sync::groups::copy_settings(from, to, &[ids, &unstarted].concat())?);
+    Ok(())
 }
 
 /// Keeps the cut-overs of `topics` that are running from opening them.

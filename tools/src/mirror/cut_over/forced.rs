@@ -126,10 +126,11 @@ fn lowered(
         Ok(Survey { theirs, ours, partitions }) => {
             let mut ends = ends.clone();
             ends.retain(|key, _| partitions.contains(key));
-            let rules = Rules { only_lowers: true, ..Rules::default() };
+            let rules = Rules { only_lowers: true, lowers_share_groups: true, ..Rules::default() };
             let offsets = reconcile((&theirs, &ours), &ends, rules);
             let differences = offsets.differences.iter().map(|it| it.1.clone());
-            let lines = differences.chain(offsets::doubts(&theirs, scope.groups())).collect();
+            let lines = differences.chain(offsets.lowered.iter().cloned());
+            let lines = lines.chain(offsets::doubts(&theirs, scope.groups())).collect();
             (offsets, lines)
         }
         Err(failure) => {

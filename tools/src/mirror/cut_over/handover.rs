@@ -36,6 +36,7 @@ pub fn confirm(
         settling_time: fence.settling_time(),
         fences_followers: fence.hits_followers(&mut pair.source)?,
         warned_groups: report.warned_groups().clone(),
+        shown: report.findings().iter().cloned().collect(),
         ..Plan::default()
     })
 }

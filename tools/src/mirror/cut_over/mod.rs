@@ -123,7 +123,8 @@ impl CutOver {
         }
         say(format!("Cut over from {} to {}: {}", sides.source, sides.target, some_of(&names)));
         let (scope, factor) = (&self.flags.scope, self.options.replication_factor());
-        let wanted = Move { selection: &selection, names: &names, scope, factor };
+        let wanted =
+            Move { source: &sides.source, selection: &selection, names: &names, scope, factor };
         let report = check::examine(&mut pair.source, &mut pair.target, &wanted)?;
         report.refuse_problems()?;
         show_lag(&mut pair, &names, &copies)?;

@@ -65,6 +65,8 @@ pub struct Plan {
     pub is_return: bool,
     /// The groups whose offsets are known to differ.
     pub warned_groups: BTreeSet<String>,
+    /// The warnings that the operator has seen.
+    pub shown: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -324,13 +326,16 @@ impl CutOver {
         await_idle_groups(&facts.source)?;
         let offsets = self.reconcile(facts, &facts.target.ends, false)?;
         let groups = with_settings(&facts.source.groups, &facts.target.groups);
+        let lines =
+            offsets.lowered.into_iter().chain(offsets.differences.into_iter().map(|it| it.1));
+        let news = listed(lines.filter(|line| !self.plan.shown.contains(line)));
         let requests = [
             Request::CopySettings,
             Request::EditOffsets(Target, offsets.edits),
             Request::CopyGroupSettings(Target, groups),
             Request::NoteFence,
         ];
-        Ok(self.enter(Phase::CatchingUpAgain, requests))
+        Ok(self.enter(Phase::CatchingUpAgain, news.into_iter().chain(requests)))
     }
 
     fn reconcile(
@@ -339,7 +344,8 @@ impl CutOver {
         ends: &PartitionOffsets,
         is_final: bool,
     ) -> Verdict<Reconciled> {
-        let rules = Rules { is_final, is_return: self.plan.is_return, ..Rules::default() };
+        let is_return = self.plan.is_return;
+        let rules = Rules { is_final, is_return, lowers_share_groups: true, ..Rules::default() };
         let offsets = reconcile((&facts.source.groups, &facts.target.groups), ends, rules);
         let is_new = |it: &&(String, String)| !self.plan.warned_groups.contains(&it.0);
         let new = Vec::from_iter(offsets.differences.iter().filter(is_new));
@@ -390,8 +396,10 @@ impl CutOver {
     fn copy_offsets(&mut self, facts: &Facts) -> Verdict<Action> {
         self.check_fence(facts)?;
         await_idle_groups(&facts.source)?;
-        let Reconciled { edits, differences, capped } = self.reconcile(facts, &self.ends, true)?;
-        let lines = listed(capped.into_iter().chain(differences.into_iter().map(|it| it.1)));
+        let Reconciled { edits, differences, capped, lowered } =
+            self.reconcile(facts, &self.ends, true)?;
+        let differences = differences.into_iter().map(|it| it.1);
+        let lines = listed(capped.into_iter().chain(lowered).chain(differences));
         self.groups = facts.source.groups.clone();
         // The copier forgets the stops of a sealed topic.
         let seal = [Request::Step(6), Request::Read(Copier), Request::Seal];

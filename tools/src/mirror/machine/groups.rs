@@ -9,7 +9,7 @@ use millrace_net::client::{
 };
 
 use super::shown;
-use crate::mirror::{checkpoints::Key, planted::is_planted};
+use crate::mirror::{checkpoints::Key, planted::is_planted, warnings::counted};
 
 /// Groups by ID.
 pub type Groups = BTreeMap<String, Group>;
@@ -93,6 +93,9 @@ pub struct Rules {
     pub only_lowers: bool,
     /// Later commits cannot be copied to a group with members, so equal offsets are named too.
     pub is_plan: bool,
+    /// A stopped share group is lowered, whoever has set its offsets. Only a cut-over does that,
+    /// because a running mirror would rewind a group whenever its workers restart.
+    pub lowers_share_groups: bool,
 }
 
 /// The changes to one group of the destination.
@@ -127,6 +130,8 @@ pub struct Reconciled {
     pub differences: Vec<(String, String)>,
     /// A line for each offset that is moved back to the end.
     pub capped: Vec<String>,
+    /// A line for each start offset that is lowered although the mirror has not written it.
+    pub lowered: Vec<String>,
 }
 
 /// Compares the origin's groups with the destination's, in the partitions of `ends`.
@@ -235,9 +240,44 @@ impl Comparison<'_> {
             }
             // The copy has yet to reach it.
             _ if offset <= Some(position.offset) => return,
+            Some(here) if ours.is_share() && rules.lowers_share_groups => {
+                self.result.lowered.push(format!(
+                    "share group {} is ahead in {} on the target, so the cut-over lowers its start \
+                     offset from {} to the source's, {}; finished records are delivered again",
+                    self.edit.id,
+                    shown(key),
+                    here.offset,
+                    position.offset
+                ));
+                return self.commit(key, position, wanted);
+            }
             _ => "the mirror lowers only the offsets that it has written",
         };
-        self.differ(key, Some(position.offset), why);
+        let risk = self.risk(key, position.offset).unwrap_or_default();
+        self.differ(key, Some(position.offset), &format!("{why}{risk}"));
+    }
+
+    /// What the group skips if it does not get the offset `theirs`, and the remedy.
+    fn risk(&self, key: &Key, theirs: i64) -> Option<String> {
+        const STOP: &str = "stop its members there before the topics move";
+        let ours = self.ours;
+        let Some(here) = ours.offsets.get(key) else {
+            let risk = "; they start by their reset policy, so records may be skipped";
+            return ours.has_members.then(|| format!("{risk}; to prevent that, {STOP}"));
+        };
+        let count = counted(Some(here.offset - theirs).filter(|it| *it > 0)?, "record");
+        let remedy = if ours.is_share() || self.rules.is_return {
+            STOP.to_owned()
+        } else {
+            format!(
+                "stop it and run `millrace groups reset-offsets --to-offset {theirs} --execute` \
+                 there for this group and partition"
+            )
+        };
+        Some(format!(
+            "; up to {count} would be skipped, unless the group has read them there; to deliver \
+             them, {remedy}"
+        ))
     }
 
     fn follow_deletion(&mut self, key: &Key) {

@@ -55,7 +55,7 @@ pub enum Request {
     StopCopier,
     /// Copies topic settings, ACLs and quotas.
     CopySettings,
-    /// Copies the settings of these groups to that cluster.
+    /// Copies the settings of these groups, and of those that have only settings, to that cluster.
     CopyGroupSettings(Role, Vec<String>),
     /// Changes group offsets in that cluster.
     EditOffsets(Role, Vec<Edit>),

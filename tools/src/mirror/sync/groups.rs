@@ -137,7 +137,8 @@ pub fn copy_settings(from: &mut Admin, to: &mut Admin, ids: &[String]) -> Result
     Ok(lines)
 }
 
-fn own_settings(admin: &mut Admin, group: &Resource) -> Result<Vec<(String, String)>> {
+/// The settings that are set on the group itself.
+pub fn own_settings(admin: &mut Admin, group: &Resource) -> Result<Vec<(String, String)>> {
     let entries = admin.describe_configs(group, None)?.into_iter();
     let own = entries.filter(|it| it.source == ConfigSource::DynamicGroupConfig);
     Ok(own.filter_map(|it| Some((it.name, it.value?))).collect())

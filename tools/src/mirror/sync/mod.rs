@@ -1,6 +1,7 @@
 //! Copies what belongs to the records: topic settings, ACLs, quotas and group offsets.
 
 mod acls;
+pub mod group_settings;
 pub mod groups;
 pub mod notes;
 pub mod offsets;
@@ -14,11 +15,12 @@ use millrace_net::client::{
     admin::{Admin, MirrorState, MirroredTopic, Mirrors},
     error::Result,
     group::Partitions,
+    links::Links,
 };
 use notes::Notes;
 pub use settings::topic_settings;
 
-use super::warnings::warn;
+use super::{sides::Side, warnings::warn};
 
 const KEPT: &str = "is kept although the source no longer has it, because clients have moved here";
 
@@ -79,14 +81,15 @@ impl Policy {
 #[derive(Debug)]
 pub struct Syncer {
     scope: Scope,
+    source_links: Links,
     /// The notes about the source with this cluster ID.
     notes: Option<(String, Notes)>,
     warned: BTreeSet<String>,
 }
 
 impl Syncer {
-    pub fn new(scope: Scope) -> Self {
-        Self { scope, notes: None, warned: BTreeSet::new() }
+    pub fn new(scope: Scope, source: &Side) -> Self {
+        Self { scope, source_links: source.links(), notes: None, warned: BTreeSet::new() }
     }
 
     /// Makes one pass for those of `partitions` that are being copied. A part that fails does not
@@ -139,6 +142,9 @@ impl Syncer {
             let (noted, wanted) =
                 ((&mirrors, notes.as_mut().ok()), (&partitions, self.scope.groups()));
             results.push(groups::copy((source, target), noted, wanted, &mut withheld));
+            let copied = group_settings::unstarted(&mut self.source_links, source, target)
+                .and_then(|ids| groups::copy_settings(source, target, &ids));
+            results.push(copied.map(|lines| withheld.extend(lines)));
         }
         results.push(notes.and_then(|notes| {
             let notes = &mut self.notes.insert((source_id, notes)).1;

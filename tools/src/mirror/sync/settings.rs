@@ -23,7 +23,7 @@ pub const COMPRESSION: &str = "compression.type";
 pub const MIN_ISR: &str = "min.insync.replicas";
 
 /// Whether share groups may write dead letters to the topic.
-const DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
+pub const DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
 
 /// The size of a transaction marker's batch. A limit up to this is a fence, and is never copied.
 pub const MARKER_BYTES: i64 = 78;
