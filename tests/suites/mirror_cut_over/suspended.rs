@@ -25,7 +25,7 @@ use super::{
 const GROUP: &str = "latecomers";
 
 /// The API whose next request about the group is taken, and where to put that request.
-type Trap = Mutex<Option<(ApiId, mpsc::Sender<Vec<u8>>)>>;
+type Trap = Mutex<Option<(ApiId, mpsc::SyncSender<Vec<u8>>)>>;
 
 fn relay(mut client: TcpStream, upstream: SocketAddr, trap: &Trap) -> io::Result<()> {
     let mut broker = TcpStream::connect(upstream)?;
@@ -77,7 +77,7 @@ fn a_change_of_offsets_that_arrives_after_the_cut_over_is_refused() {
             true => sides.old.admin().delete_group(GROUP).expect("an empty group"),
             false => set(&sides.old, kind, 2),
         }
-        let (sender, taken) = mpsc::channel();
+        let (sender, taken) = mpsc::sync_channel(1);
         trap.lock().expect("no panic").replace((api, sender));
         let mut run = sides.spawn("run");
         let request = taken.recv_timeout(TIMEOUT).expect("the mirror follows the source");
