@@ -93,7 +93,7 @@ pub struct Rules {
     pub only_lowers: bool,
     /// Later commits cannot be copied to a group with members, so equal offsets are named too.
     pub is_plan: bool,
-    /// A stopped share group is lowered, whoever has set its offsets. Only a cut-over does that,
+    /// A stopped share group is lowered even if a client set its offsets. Only a cut-over does so,
     /// because a running mirror would rewind a group whenever its workers restart.
     pub lowers_share_groups: bool,
 }
