@@ -10,6 +10,7 @@ use millrace_engine::io::allowed_cpus;
 use millrace_tests::{
     broker::{self, Broker, Options},
     cgroup::Cgroup,
+    cluster::eventually,
     kernel::{self, Signal},
     wire::Connection,
 };
@@ -37,12 +38,22 @@ fn cpus_of_threads(broker: &Broker, prefix: &str) -> Vec<String> {
     lists.collect()
 }
 
+/// Waits until the shards have these CPU lists, in any order. A new thread has its parent's name
+/// until it sets its own, so for a moment a shard's helper looks like another shard.
+fn expect_shards_on(broker: &Broker, expected: &[&str]) {
+    eventually(&format!("the shards run on {expected:?}"), || {
+        let mut shards = cpus_of_threads(broker, "shard-");
+        shards.sort_by_key(|list| list.parse::<usize>().ok());
+        (shards == expected).then_some(())
+    });
+}
+
 #[test]
 fn a_cpu_quota_sets_the_shard_count_and_prevents_pinning() {
     let Some(cgroup) = Cgroup::with_cpu_quota(90) else { return };
     let mut broker = Broker::start(options_in(&cgroup));
     let all_cpus = cpu_list_of("/proc/thread-self/status").expect("the kernel reports it");
-    assert_eq!(cpus_of_threads(&broker, "shard-"), [all_cpus]);
+    expect_shards_on(&broker, &[&all_cpus]);
     broker.stop(Signal::Terminate);
     assert!(broker.log().contains("CPU quota of 0.9"), "{}", broker.log());
 }
@@ -55,9 +66,7 @@ fn a_cpu_quota_that_covers_all_cpus_keeps_the_shards_pinned() {
     let Some(cgroup) = Cgroup::with_cpu_quota(200) else { return };
     let list = format!("{},{}", two[0], two[1]);
     let mut broker = Broker::start(options_in(&cgroup).with("millrace.cpu.list", &list));
-    let mut shards = cpus_of_threads(&broker, "shard-");
-    shards.sort_by_key(|list| list.parse::<usize>().ok());
-    assert_eq!(shards.join(","), list);
+    expect_shards_on(&broker, &list.split(',').collect::<Vec<_>>());
     broker.stop(Signal::Terminate);
     assert!(!broker.log().contains("not pinned"), "{}", broker.log());
 }
@@ -121,7 +130,7 @@ fn the_cpu_list_confines_the_shards_and_the_other_threads() {
     let last = allowed_cpus().expect("known").pop().expect("there is a CPU").to_string();
     let arguments = vec!["--cpu-list".to_owned(), last.clone()];
     let broker = Broker::start(Options { arguments, ..Options::default() });
-    assert_eq!(cpus_of_threads(&broker, "shard-"), [last.as_str()]);
+    expect_shards_on(&broker, &[&last]);
     let others = cpus_of_threads(&broker, "");
     assert!(others.len() > 1 && others.iter().all(|list| *list == last), "{others:?}");
 }
