@@ -230,9 +230,9 @@ impl<E: Env> Journal<E> {
         self.last_commit_ns.get()
     }
 
-    /// Notes that so many `logs` share a file of `file_bytes`.
-    pub(crate) fn share_among(&self, logs: usize, file_bytes: u64) {
-        self.bytes_per_log.set(file_bytes / logs.max(1) as u64);
+    /// Notes that so many `logs` share the `bytes` of a generation.
+    pub(crate) fn share_among(&self, logs: usize, bytes: u64) {
+        self.bytes_per_log.set(bytes / logs.max(1) as u64);
     }
 
     /// What an average log appends between two checkpoints. It is 0 if there is no journal.

@@ -74,6 +74,7 @@ struct Committer<E: Env> {
 pub(super) async fn run<E: Env>(volume: Volume<E>, kind: JournalKind, options: JournalOptions) {
     let (journal, directory) = (volume.journal(kind), options.directory.display());
     let headers = [(); 2].map(|()| new_header(&volume, kind));
+    // Until the first checkpoint counts the logs, none writes zeros beside those of the journal.
     journal.share_among(1, files::file_bytes(&options));
     let (files, manifest) = match files::create(&volume, kind, &options, headers).await {
         Ok(created) => created,
@@ -165,7 +166,7 @@ impl<E: Env> Committer<E> {
     /// Goes on in the other file, and begins the checkpoint of this one.
     fn switch(&mut self) {
         let (kind, full) = (self.kind, self.current());
-        self.journal().share_among(self.members.len(), self.file_bytes as u64);
+        self.journal().share_among(self.members.len(), self.position as u64);
         let members = self.members.drain(..).map(|log| {
             let end = log.state.borrow().tasks.journaled.position(kind);
             (log, end)
