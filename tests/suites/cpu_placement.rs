@@ -14,6 +14,7 @@ use millrace_engine::{
 use millrace_tests::{
     broker::may_use_io_uring,
     cluster::{Cluster, Node, eventually},
+    cluster_admin::STEADY,
     kernel::{self, Signal},
     mount::may_mount_with,
 };
@@ -153,11 +154,13 @@ impl Brokers {
         }
         let script = r#"mount --bind "$0" /sys/devices/system && exec taskset -c "$@""#;
         let (folder, cpus) = (system.path().to_string_lossy().into_owned(), text(cpus));
-        let mut cluster = Cluster::configure(&vec!["127.0.0.1"; nodes], nodes, settings);
+        let settings = [&STEADY[..], settings].concat();
+        let mut cluster = Cluster::configure(&vec!["127.0.0.1"; nodes], nodes, &settings);
         for node in cluster.nodes() {
             node.launch_with(&["unshare", "--mount", "sh", "-c", script, &folder, &cpus]);
         }
         cluster.start_all();
+        cluster.wait_for_brokers();
         cluster.create_topic("t", &[&[1]], &[]);
         cluster.append("t", &[("key", "value")]);
         Self { cluster, _system: system }

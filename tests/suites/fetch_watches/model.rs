@@ -140,8 +140,12 @@ impl Model {
 
 #[test]
 fn responses_match_a_plain_model_and_no_wake_up_is_lost() {
+    // A read stops at the end of the record cache, and before records that only a journal has.
+    // Without both, each response reaches the log's end, also after an idle log has freed its tail.
     let options = Options::default()
         .with_shards(3)
+        .with("millrace.cache.bytes", "0")
+        .with("millrace.journal.bytes", "0")
         .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .with("allow.everyone.if.no.acl.found", "true")
         .with("auto.create.topics.enable", "false");
