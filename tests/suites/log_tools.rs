@@ -96,6 +96,18 @@ fn all_files_of_a_dead_broker_are_read_and_none_is_changed() {
 }
 
 #[test]
+fn log_directories_that_are_named_like_partitions_are_verified_through_their_parent() {
+    let (mut broker, _) = filled(Options::default());
+    rot(&mut broker);
+    let parent = broker.data_dir().parent().expect("it has one");
+    for name in ["data-1", "node"] {
+        fs::rename(broker.data_dir(), parent.join(name)).expect("moved");
+        assert!(log(&["verify"], parent, 1).contains("a wrong checksum"), "{name}");
+        fs::rename(parent.join(name), broker.data_dir()).expect("moved back");
+    }
+}
+
+#[test]
 fn a_log_that_grows_rolls_and_loses_its_oldest_segments_meanwhile_is_not_damaged() {
     let options = Options::default()
         .with("log.retention.bytes", "3000000")

@@ -67,7 +67,7 @@ pub enum Log {
 /// Partitions by where they lie.
 #[derive(Debug, Args)]
 pub struct Partitions {
-    /// Log directories or partition directories; they may be in use by a running broker
+    /// Log directories, their parent, or partition directories; a running broker may use them
     #[arg(required = true)]
     directories: Vec<PathBuf>,
 }
@@ -95,23 +95,43 @@ impl Partitions {
             if dir.is_file() {
                 return Err(no_log(dir));
             }
-            let names = ReadOnlyDisk::wait(ReadOnlyDisk.list(dir)).map_err(at(dir))?;
-            let mut inside: Vec<_> =
-                names.iter().filter_map(|it| inspect::partition_named(it)).collect();
-            inside.sort_unstable();
-            let inside = inside.iter().map(|(topic, index)| dir.join(format!("{topic}-{index}")));
-            let before = found.len();
-            found.extend(inside.filter(|path| path.is_dir()));
-            if names.iter().any(|name| name == "partition.metadata" || inspect::is_segment(name)) {
-                found.push(dir.clone());
-            }
-            if found.len() == before && !names.iter().any(|name| name == "millrace.meta") {
+            // Log directories often have names like those of partitions, such as `data-1`.
+            let mut log_dirs: Vec<_> = list(dir)?.iter().map(|name| dir.join(name)).collect();
+            log_dirs.retain(|inside| is_log_dir(inside));
+            log_dirs.sort_unstable();
+            let own = partitions_in(dir)?;
+            if own.is_empty() && log_dirs.is_empty() && !dir.join("millrace.meta").exists() {
                 return Err(no_log(dir));
+            }
+            found.extend(own);
+            for log_dir in log_dirs {
+                found.extend(partitions_in(&log_dir)?);
             }
         }
         warn_of_journals(&found, 1);
         Ok(found)
     }
+}
+
+fn list(dir: &Path) -> Outcome<Vec<String>> {
+    ReadOnlyDisk::wait(ReadOnlyDisk.list(dir)).map_err(at(dir))
+}
+
+fn is_log_dir(path: &Path) -> bool {
+    ["millrace.meta", "meta.properties"].iter().any(|name| path.join(name).exists())
+}
+
+/// The partition directories in `dir`, and `dir` if it is one.
+fn partitions_in(dir: &Path) -> Outcome<Vec<PathBuf>> {
+    let names = list(dir)?;
+    let mut inside: Vec<_> = names.iter().filter_map(|it| inspect::partition_named(it)).collect();
+    inside.sort_unstable();
+    let inside = inside.iter().map(|(topic, index)| dir.join(format!("{topic}-{index}")));
+    let mut found: Vec<_> = inside.filter(|path| path.is_dir() && !is_log_dir(path)).collect();
+    if names.iter().any(|name| name == "partition.metadata" || inspect::is_segment(name)) {
+        found.push(dir.to_owned());
+    }
+    Ok(found)
 }
 
 /// Says which log directories have records that may not be in their segments yet. The `paths` lie
