@@ -1,4 +1,4 @@
-//! A single node notices files that were removed while it was stopped.
+//! A node notices files that were removed while it was stopped.
 
 use std::{
     fs,
@@ -7,7 +7,7 @@ use std::{
 
 use millrace_tests::{
     broker::{Broker, Options},
-    cluster::eventually,
+    cluster::{Cluster, eventually},
     command::{done, run},
     kernel::Signal,
     wire::Connection,
@@ -132,6 +132,54 @@ fn a_startup_without_its_journals_is_refused() {
     let names = said.split("millrace.forgotten.files=").nth(1).and_then(|it| it.split(' ').next());
     broker.restart_with(&[("millrace.forgotten.files", names.expect("it names the override"))]);
     connect(&broker).produce("t", 0, b"new").expect("acknowledged");
+}
+
+#[test]
+fn a_log_that_is_put_back_gets_its_journaled_records() {
+    for missing in ["t-0", "t-0/00000000000000000000.log"] {
+        let (mut broker, value) = killed_with_journal();
+        let dir = broker.data_dir().to_owned();
+        let away = dir.with_file_name("away");
+        fs::rename(dir.join(missing), &away).expect("moved");
+        let options = Options { data_dir: Some(dir.clone()), ..Options::default() };
+        let said = Broker::try_start(options).expect_err("it is refused").stderr;
+        assert!(said.contains("millrace.forgotten.files=t-0 "), "{said}");
+        fs::rename(&away, dir.join(missing)).expect("moved back");
+        broker.restart();
+        let batches = connect(&broker).fetch("t", 0, 0).expect("fetched");
+        assert!(String::from_utf8_lossy(&batches).contains(&value), "{}", broker.log());
+    }
+}
+
+#[test]
+fn a_member_needs_only_those_journaled_logs_that_no_other_replica_has() {
+    let journal =
+        [("millrace.journal.bytes", "1048576"), ("millrace.journal.min.appends.per.second", "1")];
+    let mut cluster = Cluster::start_steady(&journal);
+    cluster.create_topic("alone", &[&[1]], &[]);
+    cluster.create_topic("shared", &[&[1, 2]], &[]);
+    let (dir, mut values) = (cluster.node(1).data_dir().to_owned(), Vec::new());
+    eventually("the journal has records of both topics", || {
+        let value = format!("<record {}>", values.len());
+        cluster.append("alone", &[("alone", &value)]);
+        cluster.append("shared", &[("shared", &value)]);
+        values.push(value);
+        let bytes: Vec<_> = files(&dir, ".journal").iter().flat_map(fs::read).flatten().collect();
+        let has = |name: &[u8]| bytes.windows(name.len()).any(|it| it == name);
+        (has(b"alone-0") && has(b"shared-0")).then_some(())
+    });
+    let (node, away) = (cluster.node(1), dir.with_file_name("away"));
+    node.kill();
+    fs::remove_dir_all(dir.join("shared-0")).expect("our own folder");
+    fs::rename(dir.join("alone-0"), &away).expect("moved");
+    node.spawn();
+    assert!(!node.wait_for_exit().success());
+    assert!(node.log().contains("millrace.forgotten.files=alone-0 "), "{}", node.log());
+    fs::rename(&away, dir.join("alone-0")).expect("moved back");
+    node.start();
+    for topic in ["alone", "shared"] {
+        assert_eq!(cluster.values(topic), values);
+    }
 }
 
 #[test]

@@ -77,9 +77,9 @@ pub(super) const OWN: &[Definition] = &[
         "The ids of data directories that are permanently lost. Partitions that are in no \
          remaining directory are recreated empty, and their records are lost."),
     row("millrace.forgotten.files", Rule::List, Some(""),
-        "The names of partition directories and journal files that a single node has permanently \
-         lost, or `*` for all. It goes on without them, and their records are lost. Set this for \
-         one startup only."),
+        "The names of partition directories and journal files that a node has permanently lost, \
+         or `*` for all. It goes on without them, and their records are lost. Set this for one \
+         startup only."),
     row("millrace.io.backend", Rule::OneOf(&["auto", "io_uring", "epoll"]), Some("auto"),
         "The kernel interface for sockets and files. `auto` uses io_uring, and falls back to epoll \
          with a warning if io_uring is unavailable, as in a default Docker container. With \

@@ -64,7 +64,9 @@ pub use read::cache_check::CacheStatistics;
 pub use read::{ColdRead, Read};
 pub use recovery::{
     RecoveryReport,
-    journal::{missing_journals, replay_journals, replay_journals_after_kill},
+    journal::{
+        missing_journaled_logs, missing_journals, replay_journals, replay_journals_after_kill,
+    },
 };
 pub use settings::Settings;
 pub(crate) use state::volume::Interruption;

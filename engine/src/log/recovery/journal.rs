@@ -8,7 +8,7 @@
 //! Records that cannot be replayed are set aside.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     path::{Path, PathBuf},
 };
@@ -30,7 +30,7 @@ use crate::{
         journal::{self, Ending, HEADER_BYTES, Header, is_journal_name},
         journal_manifest::{Manifest, is_journal_manifest_name},
         loss_marker::{LossMarker, RUN_FILE_NAME},
-        names::{LOG_SUFFIX, SEAL_SUFFIX, file_name},
+        names::{LOG_SUFFIX, SEAL_SUFFIX, file_name, parse_name},
         seal_record::SealRecord,
         set_aside::Reason,
         stale_contents::is_zero,
@@ -117,6 +117,62 @@ pub async fn missing_journals<D: Disk>(disk: &D, directory: &Path) -> Result<Vec
     Ok(expected.into_keys().collect())
 }
 
+/// The names of the partitions that have records in the journals of `directory`, but lack the end
+/// of their logs there. A replay would set those records aside, so a log that is put back later
+/// would lack them.
+///
+/// # Errors
+/// The error of the disk.
+pub async fn missing_journaled_logs<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<String>> {
+    let names = disk.list(directory).await.map_err(|error| failed(directory, &error))?;
+    let mut missing = BTreeSet::new();
+    for path in names.iter().filter(|it| is_journal_name(it)).map(|it| directory.join(it)) {
+        let file =
+            disk.read_file(&path, JOURNAL_BYTES_MAX).await.map_err(|it| failed(&path, &it))?;
+        let entries = Header::decode(&file).into_iter().flat_map(|header| header.entries(&file));
+        let last: BTreeMap<_, _> = entries.map(|entry| (entry.directory, entry)).collect();
+        for (name, entry) in last {
+            let is_gone = lacks_segment(disk, &directory.join(name), entry.base, entry.bytes).await;
+            // The replay reports an error of the disk.
+            if is_gone.unwrap_or(false) {
+                missing.insert(name.to_owned());
+            }
+        }
+    }
+    Ok(missing.into_iter().collect())
+}
+
+/// Whether the log in `dir` ends before the segment at `base`, although retention has not deleted
+/// the `batches` of that segment.
+async fn lacks_segment<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    base: Offset,
+    batches: &[u8],
+) -> io::Result<bool> {
+    let names = match disk.list(dir).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),
+        listed => listed?,
+    };
+    if names.iter().filter_map(|name| parse_name(name, LOG_SUFFIX)).any(|found| found >= base) {
+        return Ok(false);
+    }
+    Ok(first_offset(batches) >= Some(recorded_log_start(disk, dir).await?))
+}
+
+fn first_offset(batches: &[u8]) -> Option<Offset> {
+    batch::Header::from_prefix(batches).map(|header| header.base_offset)
+}
+
+async fn recorded_log_start<D: Disk>(disk: &D, dir: &Path) -> io::Result<Offset> {
+    let path = dir.join(durable_end::FILE_NAME);
+    let record = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
+    Ok(match Checkpoint::find(&record.unwrap_or_default()) {
+        CheckpointFile::Good(record) => record.log_start,
+        CheckpointFile::Unwritten | CheckpointFile::Corrupt => Offset(0),
+    })
+}
+
 /// The journal files that the manifests among `names` list.
 async fn expected_files<D: Disk>(
     disk: &D,
@@ -162,16 +218,10 @@ async fn set_runs_aside<D: Disk>(
     (name, id): (&str, u64),
     runs: &[Run],
 ) -> io::Result<()> {
-    let path = directory.join(name).join(durable_end::FILE_NAME);
-    let record = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
-    let log_start = match Checkpoint::find(&record.unwrap_or_default()) {
-        CheckpointFile::Good(record) => record.log_start,
-        CheckpointFile::Unwritten | CheckpointFile::Corrupt => Offset(0),
-    };
+    let log_start = recorded_log_start(disk, &directory.join(name)).await?;
     let dir = directory.join(Reason::Unreplayed.directory_name(name, id));
     for run in runs {
-        let first = batch::Header::from_prefix(&run.bytes).map(|header| header.base_offset);
-        let Some(first) = first.filter(|first| *first >= log_start) else { continue };
+        let Some(first) = first_offset(&run.bytes).filter(|it| *it >= log_start) else { continue };
         disk.create_dir(&dir).await?;
         disk.write_file(&dir.join(file_name(first, LOG_SUFFIX)), &run.bytes).await?;
         disk.sync_dir(directory).await?;
@@ -289,7 +339,7 @@ async fn replay<D: Disk>(disk: &D, directory: &Path, file: &[u8]) -> io::Result<
             restore(disk, &partition, *base, runs).await.map_err(|error| {
                 let text = format!(
                     "{}: {error}; repair the disk or free space on it, or move this directory \
-                     away to start without its records",
+                     away and set millrace.forgotten.files={name} to start without its records",
                     partition.display()
                 );
                 io::Error::new(error.kind(), text)
