@@ -210,9 +210,13 @@ impl Restore {
             Ok(sent.inspect_err(|error| tally.failed(error))?)
         });
         producer.flush();
+        let advice = match self.partition {
+            None if partition > 0 => "; --partition chooses another partition",
+            _ => "",
+        };
         tally.finish(|error| error).and(counts).map_err(|failure| {
             Failure::line(format!(
-                "{failure}; the restore is incomplete, and the files are unchanged"
+                "{failure}; the restore is incomplete, and the files are unchanged{advice}"
             ))
         })
     }
