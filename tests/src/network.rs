@@ -23,6 +23,9 @@ use crate::{
 /// The address of each node. The router is `.1` of the same subnet.
 pub const HOSTS: [&str; 3] = ["10.77.1.2", "10.77.2.2", "10.77.3.2"];
 
+/// An address of this process's own namespace, which all nodes reach.
+pub const ROUTER: &str = "10.77.1.1";
+
 /// A hardware address that no interface has.
 const NOBODY: &str = "02:00:00:00:00:01";
 

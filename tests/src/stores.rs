@@ -45,12 +45,14 @@ fn settings(endpoint: String) -> Settings {
 pub struct Seaweed {
     folder: TempDir,
     authority: Authority,
+    host: &'static str,
     port: u16,
     process: Option<Child>,
 }
 
 /// `weed` from `MILLRACE_TEST_WEED`, or else from conda-forge through micromamba.
-fn weed() -> PathBuf {
+#[must_use]
+pub fn weed() -> PathBuf {
     std::env::var_os("MILLRACE_TEST_WEED").map(PathBuf::from).unwrap_or_else(|| {
         let home = install::cache("seaweedfs").expect("a cache");
         let create = |home: &std::path::Path| {
@@ -67,8 +69,14 @@ impl Seaweed {
     /// Starts one with an empty bucket.
     #[must_use]
     pub fn start() -> Self {
+        Self::start_on("127.0.0.1")
+    }
+
+    /// The same with S3 on this address, for brokers in other network namespaces.
+    #[must_use]
+    pub fn start_on(host: &'static str) -> Self {
         let (folder, authority) = (fresh_folder("seaweedfs"), Authority::new("store"));
-        let mut store = Self { folder, authority, port: free_ports(9), process: None };
+        let mut store = Self { folder, authority, host, port: free_ports(9), process: None };
         store.restart();
         store
     }
@@ -85,14 +93,15 @@ impl Seaweed {
         for (flag, port) in flags.chain(["-s3.port.https".to_owned()]).zip(self.port..) {
             command.arg(format!("{flag}={port}"));
         }
-        let keys = self.authority.keystore("store");
+        command.arg(format!("-s3.ip.bind={}", self.host));
+        let keys = self.authority.issue("store", &["localhost", self.host], 2090);
         command.args(["cert", "key"].map(|kind| format!("-s3.{kind}.file={keys}")));
         command.env("AWS_ACCESS_KEY_ID", KEY_ID).env("AWS_SECRET_ACCESS_KEY", SECRET);
         let log = File::create(self.folder.path().join("log")).expect("our own folder");
         command.current_dir(self.folder.path()).stdout(log.try_clone().expect("a descriptor"));
         kernel::end_with_parent(command.stderr(log));
         self.process = Some(command.spawn().expect("SeaweedFS starts"));
-        let url = format!("http://127.0.0.1:{}/tier", self.port + 6);
+        let url = format!("http://{}:{}/tier", self.host, self.port + 6);
         let call = |method: &str| {
             let mut curl = Command::new("curl");
             curl.args(["-sf", "-o/dev/null", "--noproxy", "*", "-X", method, &url]);
@@ -105,13 +114,13 @@ impl Seaweed {
     /// The settings of a broker that uses it over HTTP.
     #[must_use]
     pub fn settings(&self) -> Settings {
-        settings(format!("http://127.0.0.1:{}", self.port + 6))
+        settings(format!("http://{}:{}", self.host, self.port + 6))
     }
 
     /// The same over HTTPS. The last setting names the trust store.
     #[must_use]
     pub fn secure_settings(&self) -> Settings {
-        let mut all = settings(format!("https://127.0.0.1:{}", self.port + 8));
+        let mut all = settings(format!("https://{}:{}", self.host, self.port + 8));
         all.push(("millrace.tier.ssl.truststore.location", self.authority.truststore()));
         all
     }

@@ -6,27 +6,52 @@ use millrace_net::client::{
     admin::{Admin, NewTopic, Quorum},
     cluster::PartitionInfo,
     config::ClientConfig,
+    security::ClientSecurity,
 };
 
 use crate::{install::Outcome, timeouts};
 
+/// How a client reaches a cluster.
+#[derive(Clone)]
+pub struct Servers {
+    /// `bootstrap.servers`.
+    pub bootstrap: String,
+    /// The client's certificates and credentials.
+    pub security: ClientSecurity,
+}
+
+impl Servers {
+    /// Without TLS and SASL.
+    #[must_use]
+    pub fn plaintext(bootstrap: &str) -> Self {
+        Self { bootstrap: bootstrap.to_owned(), security: ClientSecurity::default() }
+    }
+
+    /// Each bootstrap server by itself.
+    pub fn each(&self) -> impl Iterator<Item = Self> {
+        let one = |it: &str| Self { bootstrap: it.to_owned(), security: self.security.clone() };
+        self.bootstrap.split(',').map(one)
+    }
+}
+
 /// An admin client that soon gives up on a node that does not respond.
-pub fn admin(bootstrap: &str) -> Outcome<Admin> {
+pub fn admin(servers: &Servers) -> Outcome<Admin> {
     let config = ClientConfig {
         request_timeout_ms: 3000,
         connection_setup_timeout_ms: 1000,
         default_api_timeout_ms: 4000,
         retry_backoff_ms: 20,
-        ..ClientConfig::new(bootstrap)
+        ..ClientConfig::new(&servers.bootstrap)
     };
-    Ok(Admin::connect(config)?)
+    Ok(Admin::connect_secured(config, &servers.security)?)
 }
 
 /// Creates a topic with a replica of each partition on three nodes.
-pub fn create_topic(bootstrap: &str, name: &str, partitions: i32) -> Outcome<()> {
+pub fn create_topic(servers: &Servers, name: &str, partitions: i32) -> Outcome<()> {
     let topic = NewTopic { partitions, replication_factor: 3, ..NewTopic::new(name) };
     let mut admin = patiently(|| {
-        let mut admin = Admin::connect(ClientConfig::new(bootstrap))?;
+        let mut admin =
+            Admin::connect_secured(ClientConfig::new(&servers.bootstrap), &servers.security)?;
         let count = admin.describe_cluster()?.brokers.len();
         if count == 3 { Ok(admin) } else { Err(format!("{count} brokers are up").into()) }
     })?;
@@ -45,20 +70,20 @@ pub struct View {
 
 impl View {
     /// Waits until there is a controller and each partition of any topic has a leader.
-    pub fn with_leaders(bootstrap: &str, topic: &str) -> Outcome<Self> {
-        patiently(|| Self::ask(bootstrap, topic, 1))
+    pub fn with_leaders(servers: &Servers, topic: &str) -> Outcome<Self> {
+        patiently(|| Self::ask(servers, topic, 1))
     }
 
     /// Waits until each node reports three voters, and three in-sync replicas of each partition.
-    pub fn in_sync(bootstrap: &str, topic: &str) -> Outcome<Self> {
+    pub fn in_sync(servers: &Servers, topic: &str) -> Outcome<Self> {
         patiently(|| {
-            let views = bootstrap.split(',').map(|node| Self::ask(node, topic, 3));
+            let views = servers.each().map(|node| Self::ask(&node, topic, 3));
             views.collect::<Outcome<Vec<_>>>()?.pop().ok_or_else(|| "no nodes".into())
         })
     }
 
-    fn ask(bootstrap: &str, topic: &str, in_sync: usize) -> Outcome<Self> {
-        let mut admin = admin(bootstrap)?;
+    fn ask(servers: &Servers, topic: &str, in_sync: usize) -> Outcome<Self> {
+        let (mut admin, bootstrap) = (admin(servers)?, &servers.bootstrap);
         let mut topics = admin.metadata(None)?.topics;
         for (name, topic) in &topics {
             let mut partitions = topic.partitions.iter();

@@ -14,7 +14,7 @@ use std::{
         mpsc::{self, RecvTimeoutError},
     },
     thread,
-    time::{Duration, Instant, SystemTime},
+    time::{Duration, Instant},
 };
 
 use millrace_net::client::admin::Election;
@@ -22,11 +22,14 @@ use millrace_tests::{
     broker::fresh_folder,
     cluster::{Cluster, eventually},
     cluster_records::{librdkafka, read_partition},
-    install,
     java::{FLINK_OPTIONS, Java},
     kernel::{self, Signal},
     random::Random,
     speed::TIMEOUT,
+    stream_workers::{
+        INPUT, Input, Output, PARTITIONS, QUICK_START, STEP_MS, add, add_sums_and_pairs, count,
+        first_difference, java_worker, key_of, streams_worker,
+    },
     transactions::Isolation,
     transcript::tail,
 };
@@ -37,28 +40,11 @@ use rdkafka::{
     producer::{BaseProducer, BaseRecord, Producer},
 };
 
-pub const INPUT: &str = "numbers";
-const PARTITIONS: i32 = 2;
-
-/// A multiple of `PARTITIONS`, so that each key stays in one partition. Flink's job has it too.
-const KEYS: i64 = 12;
-
-/// The time between two numbers, and between their timestamps.
-const STEP_MS: u8 = 50;
-
-/// As in `SumsAndPairs.java`.
-const WINDOW_MS: i64 = 5000;
-const PAIR_DISTANCE: i64 = 101;
-
 /// How long librdkafka's worker keeps a transaction open. The Java workers' intervals are similar.
 const COMMIT_INTERVAL_MS: u64 = 300;
 
 /// Holds the bootstrap servers if this process is librdkafka's worker.
 const WORKER_VARIABLE: &str = "MILLRACE_TEST_WORKER_OF";
-
-/// A Java worker lives for seconds, so its startup is most of the cost.
-pub const QUICK_START: &str = "-XX:TieredStopAtLevel=1 -XX:-UsePerfData -Xmn96m -Xlog:disable \
-                               -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote";
 
 const SETTINGS: [(&str, &str); 13] = [
     ("default.replication.factor", "3"),
@@ -77,74 +63,6 @@ const SETTINGS: [(&str, &str); 13] = [
     // Transactions span segments.
     ("log.roll.ms", "20000"),
 ];
-
-/// The values of each topic and key, in order.
-pub type Output = BTreeMap<(String, String), Vec<String>>;
-
-fn add(output: &mut Output, topic: &str, key: &str, value: &str) {
-    output.entry((topic.to_owned(), key.to_owned())).or_default().push(value.to_owned());
-}
-
-pub fn count(output: &Output) -> usize {
-    output.values().map(Vec::len).sum()
-}
-
-fn key_of(number: i64) -> String {
-    format!("k{}", number % KEYS)
-}
-
-/// The numbers from 0 that were written to the input topic.
-#[derive(Clone, Copy)]
-pub struct Input {
-    count: i64,
-    start_ms: i64,
-}
-
-impl Input {
-    pub fn empty() -> Self {
-        let now = SystemTime::UNIX_EPOCH.elapsed().expect("a clock after 1970").as_millis();
-        Self { count: 0, start_ms: i64::try_from(now).expect("a plausible time") }
-    }
-
-    /// Writes the next numbers for as long as `goes_on` accepts them.
-    pub fn write(mut self, bootstrap: &str, goes_on: impl Fn(i64) -> bool) -> Self {
-        let mut config = librdkafka(bootstrap);
-        let producer: BaseProducer =
-            config.set("enable.idempotence", "true").create().expect("a producer");
-        while goes_on(self.count) {
-            let (key, value) = (key_of(self.count), self.count.to_string());
-            let partition = i32::try_from(self.count).expect("few records") % PARTITIONS;
-            let record = BaseRecord::to(INPUT).partition(partition).key(&key).payload(&value);
-            let record = record.timestamp(self.timestamp(self.count));
-            producer.send(record).map_err(|it| it.0).expect("queued");
-            (0..2).for_each(|_| producer.poll(Duration::ZERO));
-            self.count += 1;
-        }
-        producer.flush(TIMEOUT).expect("the input is delivered");
-        self
-    }
-
-    fn timestamp(self, number: i64) -> i64 {
-        self.start_ms + number * i64::from(STEP_MS)
-    }
-
-    /// Adds the running sum of each key to the topic `sums`.
-    fn add_sums(self, output: &mut Output, key_of: impl Fn(i64) -> String) {
-        let mut sums = BTreeMap::<String, i64>::new();
-        for number in 0..self.count {
-            let sum = sums.entry(key_of(number)).or_default();
-            *sum += number;
-            add(output, "sums", &key_of(number), &sum.to_string());
-        }
-    }
-
-    /// Adds every record to a topic.
-    fn add_copies(self, output: &mut Output, topic: &str, factor: i64) {
-        for number in 0..self.count {
-            add(output, topic, &key_of(number), &(number * factor).to_string());
-        }
-    }
-}
 
 /// A stream processor's process. A test that panics prints the end of its log.
 struct Worker {
@@ -336,12 +254,7 @@ pub fn read(cluster: &Cluster, topics: [&str; 2], isolation: Isolation) -> Outpu
 
 /// Panics with the first difference.
 pub fn assert_same(reader: &str, found: &Output, expected: &Output) {
-    for key in expected.keys().chain(found.keys()) {
-        let [found, expected] =
-            [found, expected].map(|it| it.get(key).map_or(&[][..], Vec::as_slice));
-        let same = found.iter().zip(expected).take_while(|(a, b)| a == b).count();
-        assert_eq!(found.get(same), expected.get(same), "{reader}: value {same} of {key:?}");
-    }
+    assert_eq!(first_difference(found, expected), None, "{reader}");
 }
 
 pub fn variable(name: &str, default: u64) -> u64 {
@@ -387,36 +300,11 @@ fn check(
     let aborted = count(&read(&run.cluster, topics, Isolation::Uncommitted)) - count(&wanted);
     println!(
         "{} numbers, {} committed and {aborted} aborted results; {} kills left a transaction open",
-        input.count,
+        input.count(),
         count(&wanted),
         run.left_open
     );
     assert!(aborted > 0 && run.left_open > 0, "no kill interrupted a transaction");
-}
-
-/// Installs a Java worker of `tests/ecosystem`, and returns what makes its command.
-pub fn java_worker(name: &str, program: Java) -> impl Fn(&str, &Path) -> Command {
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("ecosystem").join(name);
-    let home = install::cache("ecosystem").expect("a cache folder").join(name);
-    Java::install(name, &sources, &home).expect("the worker is installed");
-    move |bootstrap, folder| {
-        let mut command = program.command(&home, folder);
-        command.arg(bootstrap).arg(folder.join("state"));
-        command
-    }
-}
-
-pub fn streams_worker() -> impl Fn(&str, &Path) -> Command {
-    java_worker("streams", Java { class: "SumsAndPairs", heap_mib: 384, options: &[] })
-}
-
-/// Adds the results of the Streams worker.
-pub fn add_sums_and_pairs(input: Input, output: &mut Output) {
-    let window = |number| input.timestamp(number) / WINDOW_MS * WINDOW_MS;
-    input.add_sums(output, |number| format!("{}@{}", key_of(number), window(number)));
-    for low in 0..input.count - PAIR_DISTANCE {
-        add(output, "pairs", &low.to_string(), &format!("{low}+{}", low + PAIR_DISTANCE));
-    }
 }
 
 #[test]

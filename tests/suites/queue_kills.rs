@@ -4,7 +4,7 @@
 //! acknowledgement was confirmed. `tests/clients/java/QueueWorker.java` writes the journal.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     env,
     fs::{self, File},
     path::{Path, PathBuf},
@@ -19,18 +19,16 @@ use millrace_tests::{
     broker::fresh_folder,
     cluster::{Cluster, Node, eventually},
     cluster_records::librdkafka,
-    command, install, kafka, kernel,
+    command, install,
+    jobs::{DEAD_LETTERS, GROUP, GROUP_SETTINGS, JOBS, events, violations},
+    kafka, kernel,
     random::Random,
     speed::TIMEOUT,
+    stream_workers::QUICK_START,
 };
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use tempfile::TempDir;
 
-use crate::exactly_once::QUICK_START;
-
-const GROUP: &str = "workers";
-const JOBS: &str = "jobs";
-const DEAD_LETTERS: &str = "dlq.jobs";
 const REPLICAS: [&[i32]; 3] = [&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
 const WORKERS: usize = 4;
 
@@ -42,33 +40,6 @@ const SETTINGS: [(&str, &str); 6] = [
     ("group.share.min.session.timeout.ms", "4000"),
     ("group.share.session.timeout.ms", "4000"),
 ];
-
-const GROUP_SETTINGS: [(&str, &str); 3] = [
-    ("share.auto.offset.reset", "earliest"),
-    ("errors.deadletterqueue.topic.name", DEAD_LETTERS),
-    ("errors.deadletterqueue.copy.record.enable", "true"),
-];
-
-/// The job and the time of each `event` in a journal.
-fn events<'a>(journal: &'a str, event: &'a str) -> impl Iterator<Item = (i32, i64)> + 'a {
-    journal.lines().filter(move |line| line.starts_with(event)).map(|line| {
-        let words: Vec<_> = line.split(' ').collect();
-        (words[2].parse().expect(line), words[3].parse().expect(line))
-    })
-}
-
-/// The jobs below `count` that are lost, and those that came again after a confirmation.
-fn violations(journal: &str, count: i32, dead: &BTreeSet<i32>) -> (Vec<i32>, Vec<i32>) {
-    let accepted: BTreeMap<_, _> = events(journal, "accept").collect();
-    let mut confirmed = BTreeMap::new();
-    for (job, time) in events(journal, "confirmed") {
-        confirmed.entry(job).or_insert(time);
-    }
-    let lost = (0..count).filter(|job| !accepted.contains_key(job) && !dead.contains(job));
-    let returned = events(journal, "got")
-        .filter(|(job, earliest)| confirmed.get(job).is_some_and(|time| time < earliest));
-    (lost.collect(), returned.map(|(job, _)| job).collect())
-}
 
 #[test]
 fn the_check_finds_a_lost_and_a_returned_job() {

@@ -1,3 +1,4 @@
+import java.io.FileReader;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
@@ -17,13 +18,15 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
  * The Java clients of the `chaos` program: an idempotent producer, and a group of two members for
- * each group protocol. Arguments: BOOTSTRAP TOPIC PARTITIONS PACE_MS.
+ * each group protocol. Arguments: BOOTSTRAP TOPIC PARTITIONS PACE_MS POLL_MS [PROPERTIES_FILE].
  *
  * <p>Prints `acknowledged` and `read` with partition, offset and value, and `committed` with
  * partition, offset and group. When the input closes, the producer ends and prints `flushed`. Any
  * other line is a failure.
  */
 public class Chaos {
+    static final Properties FROM_FILE = new Properties();
+
     public static void main(String[] arguments) throws Exception {
         Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
             error.printStackTrace();
@@ -31,8 +34,14 @@ public class Chaos {
         });
         String bootstrap = arguments[0];
         String topic = arguments[1];
+        long pollMs = Long.parseLong(arguments[4]);
+        if (arguments.length > 5) {
+            try (var file = new FileReader(arguments[5])) {
+                FROM_FILE.load(file);
+            }
+        }
         for (String protocol : List.of("classic", "classic", "consumer", "consumer")) {
-            new Thread(() -> consume(bootstrap, topic, protocol)).start();
+            new Thread(() -> consume(bootstrap, topic, protocol, pollMs)).start();
         }
         var stop = new AtomicBoolean();
         int partitions = Integer.parseInt(arguments[2]);
@@ -44,6 +53,7 @@ public class Chaos {
 
     static Properties settings(String bootstrap) {
         var settings = new Properties();
+        settings.putAll(FROM_FILE);
         settings.put("bootstrap.servers", bootstrap);
         settings.put("reconnect.backoff.max.ms", "200");
         settings.put("retry.backoff.max.ms", "200");
@@ -82,7 +92,7 @@ public class Chaos {
         System.out.println("flushed");
     }
 
-    static void consume(String bootstrap, String topic, String protocol) {
+    static void consume(String bootstrap, String topic, String protocol, long pollMs) {
         String group = "java-" + protocol;
         var settings = settings(bootstrap);
         settings.put("group.id", group);
@@ -91,7 +101,7 @@ public class Chaos {
         settings.put("auto.offset.reset", "earliest");
         settings.put("max.poll.records", "100000");
         settings.put("fetch.min.bytes", "10000");
-        settings.put("fetch.max.wait.ms", "100");
+        settings.put("fetch.max.wait.ms", Long.toString(pollMs));
         if (protocol.equals("classic")) {
             settings.put("heartbeat.interval.ms", "500");
         }
@@ -99,9 +109,9 @@ public class Chaos {
         var consumer = new KafkaConsumer<>(settings, text, text);
         consumer.subscribe(List.of(topic));
         while (true) {
-            long end = System.nanoTime() + 200_000_000;
+            long end = System.nanoTime() + 2 * pollMs * 1_000_000;
             while (System.nanoTime() < end) {
-                for (var record : consumer.poll(Duration.ofMillis(100))) {
+                for (var record : consumer.poll(Duration.ofMillis(pollMs))) {
                     print("read", record.partition(), record.offset(), record.value());
                 }
             }

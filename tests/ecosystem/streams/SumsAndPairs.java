@@ -1,3 +1,5 @@
+import java.io.FileReader;
+import java.io.IOException;
 import java.time.Duration;
 import java.util.Properties;
 import org.apache.kafka.clients.consumer.ConsumerConfig;
@@ -13,7 +15,8 @@ import org.apache.kafka.streams.kstream.TimeWindows;
 import org.apache.kafka.streams.state.BuiltInDslStoreSuppliers;
 
 /**
- * The Kafka Streams worker of the suite exactly_once: BOOTSTRAP STATE_DIR [GROUP_PROTOCOL].
+ * The Kafka Streams worker of the suite exactly_once and of the soak: BOOTSTRAP STATE_DIR
+ * [GROUP_PROTOCOL [PROPERTIES_FILE]].
  *
  * <p>Reads "numbers". Writes each key's running sum in windows of five seconds to "sums", and joins
  * each number with the one that is 101 higher into "pairs". Exits if Streams gives up.
@@ -23,7 +26,7 @@ public final class SumsAndPairs {
     /** Partitions are read in any order, so no window may close during a run. */
     private static final Duration GRACE = Duration.ofHours(12);
 
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws IOException {
         Properties settings = new Properties();
         settings.put(StreamsConfig.APPLICATION_ID_CONFIG, "worker");
         settings.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, arguments[0]);
@@ -47,6 +50,11 @@ public final class SumsAndPairs {
             settings.put(ConsumerConfig.GROUP_INSTANCE_ID_CONFIG, "worker");
         }
         settings.put(ConsumerConfig.FETCH_MAX_WAIT_MS_CONFIG, 100);
+        if (arguments.length > 3) {
+            try (var file = new FileReader(arguments[3])) {
+                settings.load(file);
+            }
+        }
 
         StreamsBuilder builder = new StreamsBuilder();
         KStream<String, String> numbers = builder.stream("numbers");

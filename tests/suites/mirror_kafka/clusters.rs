@@ -8,9 +8,8 @@ use std::{
 
 use millrace_tests::{
     cluster::Cluster, install, kafka::Installation, mirror::Process, port::free_port,
+    stream_workers::QUICK_START,
 };
-
-use crate::exactly_once::QUICK_START;
 
 /// The replicas of three partitions, so that each node leads one.
 pub const SPREAD: &[&[i32]] = &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];

@@ -9,6 +9,7 @@ use millrace_tests::{
     cluster_records::{batch, produce},
     mirror::{Mirror, Process, Record, assert_equal, assert_same, read_topic},
     random::Random,
+    stream_workers::{self, INPUT, Input, Output, QUICK_START},
     transactions::Isolation,
 };
 
@@ -17,7 +18,7 @@ use super::{
     groups::{Client, Group},
     load::Writer,
 };
-use crate::exactly_once::{self, INPUT, Input, Output, QUICK_START, variable};
+use crate::exactly_once::{self, variable};
 
 const CUT_OVER: &[&str] = &["cut-over", "--yes"];
 const CUT_OVER_STEPS: u64 = 6;
@@ -164,11 +165,11 @@ const RESULTS: [&str; 2] = ["sums", "pairs"];
 /// Waits until the Streams worker has processed `input`, and compares its results.
 fn assert_results(cluster: &Cluster, worker: &mut Process, input: Input) {
     let mut expected = Output::new();
-    exactly_once::add_sums_and_pairs(input, &mut expected);
+    stream_workers::add_sums_and_pairs(input, &mut expected);
     let found = eventually("the results are complete", || {
         assert!(worker.is_running(), "the worker gave up");
         let found = exactly_once::read(cluster, RESULTS, Isolation::Committed);
-        (exactly_once::count(&found) >= exactly_once::count(&expected)).then_some(found)
+        (stream_workers::count(&found) >= stream_workers::count(&expected)).then_some(found)
     });
     exactly_once::assert_same("a consumer", &found, &expected);
 }
@@ -176,7 +177,7 @@ fn assert_results(cluster: &Cluster, worker: &mut Process, input: Input) {
 #[test]
 #[ignore = "long; needs Java and Maven"]
 fn an_exactly_once_streams_job_moves_with_its_state() {
-    let (command, folder) = (exactly_once::streams_worker(), fresh_folder("streams"));
+    let (command, folder) = (stream_workers::streams_worker(), fresh_folder("streams"));
     let start_worker = |bootstrap: &str| {
         Process::spawn(command(bootstrap, folder.path()).env("JDK_JAVA_OPTIONS", QUICK_START))
     };

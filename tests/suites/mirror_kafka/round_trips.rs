@@ -18,6 +18,7 @@ use millrace_tests::{
     cluster_records::{batch, produce},
     java::Java,
     mirror::{Mirror, Process, read_topic},
+    stream_workers::{INPUT, Input, QUICK_START, java_worker},
     transactions::Isolation,
 };
 
@@ -26,10 +27,7 @@ use super::{
     groups::{Client, Group},
     load::Writer,
 };
-use crate::{
-    exactly_once::{INPUT, Input, QUICK_START, java_worker},
-    mirror_cut_over::{groups::work, sides::Side},
-};
+use crate::mirror_cut_over::{groups::work, sides::Side};
 
 /// Two replicas, so that the source needs only two brokers.
 const REPLICAS: &[&[i32]] = &[&[1, 2], &[2, 1], &[1, 2]];

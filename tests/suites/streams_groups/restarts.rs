@@ -9,11 +9,12 @@ use millrace_tests::{
     install,
     java::Java,
     kernel::{self, Signal},
+    stream_workers::QUICK_START,
     streams::{internal, reading},
 };
 
 use super::*;
-use crate::{exactly_once::QUICK_START, queue_tools::Shell};
+use crate::queue_tools::Shell;
 
 const DELAY: &str = "streams.initial.rebalance.delay.ms";
 

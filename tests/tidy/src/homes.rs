@@ -138,6 +138,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/suites/",
             "tests/src/cluster_records.rs",
             "tests/src/mirror.rs",
+            "tests/src/stream_workers.rs",
             "tests/programs/src/bin/clients/",
             "tests/programs/src/bin/churn/",
             "tests/programs/src/bin/chaos/",

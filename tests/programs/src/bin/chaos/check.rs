@@ -53,6 +53,22 @@ impl Replica {
         }
         Ok(replica)
     }
+
+    /// The log that a consumer has read as these offsets and values.
+    pub fn consumed(values: BTreeMap<i64, String>) -> Self {
+        Self { batches: Vec::new(), values }
+    }
+
+    /// The first offset that it holds.
+    pub fn start(&self) -> Option<i64> {
+        self.values.keys().next().copied()
+    }
+
+    /// Whether it has records, and exactly those of `log` from its own start on. Tiered storage
+    /// deletes the older ones.
+    pub fn is_end_of(&self, log: &Self) -> bool {
+        self.start().is_some_and(|start| log.values.range(start..).eq(&self.values))
+    }
 }
 
 /// All violations in one partition, each with a description. Records are checked in the longest

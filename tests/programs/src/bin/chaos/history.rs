@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 
@@ -94,6 +95,19 @@ impl Shared {
     /// Locks it.
     pub fn lock(&self) -> MutexGuard<'_, History> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs a client on its own thread. Its error fails the run.
+    pub fn spawn(
+        &self,
+        client: impl FnOnce(&Self) -> Outcome<()> + Send + 'static,
+    ) -> JoinHandle<()> {
+        let history = self.clone();
+        thread::spawn(move || {
+            if let Err(error) = client(&history) {
+                history.fail(format!("a client gave up: {error}"));
+            }
+        })
     }
 
     /// Notes an error that fails the run.

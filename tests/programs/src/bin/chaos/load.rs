@@ -12,7 +12,11 @@ use std::{
     time::Duration,
 };
 
-use millrace_tests::{install::Outcome, kernel, view};
+use millrace_tests::{
+    install::Outcome,
+    kernel,
+    view::{self, Servers},
+};
 
 use crate::{
     PARTITIONS, TOPIC, check,
@@ -20,56 +24,83 @@ use crate::{
     librdkafka,
 };
 
-const PRODUCERS: [&str; 2] = ["java", "librdkafka"];
-const GROUPS: [&str; 4] =
-    ["java-classic", "java-consumer", "librdkafka-classic", "librdkafka-consumer"];
+/// Which clients run, and how fast.
+pub struct Clients<'a> {
+    /// The Java client's jars.
+    pub jars: &'a Path,
+    /// The Java client's TLS and SASL settings. With them, librdkafka does not run, because this
+    /// program's build of it has no TLS.
+    pub login: Option<&'a Path>,
+    /// The time between two records of a producer in a partition.
+    pub pace: Duration,
+    /// The length of a Java consumer's poll. It commits after twice that time.
+    pub poll: Duration,
+}
 
 /// The running clients.
 pub struct Load {
     /// What they have been told.
     pub history: Shared,
+    producers: Vec<String>,
+    groups: Vec<String>,
     java: Child,
-    producer: JoinHandle<()>,
+    producer: Option<JoinHandle<()>>,
     stop_producer: Arc<AtomicBool>,
     stop_consumers: Arc<AtomicBool>,
     has_java_flushed: Arc<AtomicBool>,
 }
 
 impl Load {
-    /// Starts them. Each producer sends a record to each partition once per `pace`.
-    pub fn start(bootstrap: &str, jars: &Path, pace: Duration) -> Outcome<Self> {
+    /// Starts them.
+    pub fn start(servers: &Servers, clients: &Clients<'_>) -> Outcome<Self> {
         let history = Shared::default();
         let [stop_producer, stop_consumers, has_java_flushed] = [(); 3].map(|()| Arc::default());
         let spawn = |flag: &Arc<AtomicBool>, work: Box<Work>| {
-            let (bootstrap, history, flag) = (bootstrap.to_owned(), history.clone(), flag.clone());
-            thread::spawn(move || {
-                if let Err(error) = work(&bootstrap, &history, &flag) {
-                    history.fail(format!("a client gave up: {error}"));
-                }
-            })
+            let (servers, flag) = (servers.clone(), flag.clone());
+            history.spawn(move |history| work(&servers, history, &flag))
         };
-        let mut java = java(bootstrap, jars, pace).spawn()?;
+        let mut java = java(&servers.bootstrap, clients).spawn()?;
         let lines = BufReader::new(java.stdout.take().ok_or("no pipe")?);
         spawn(&has_java_flushed, Box::new(|_, history, flag| follow_java(lines, history, flag)));
-        let produce = move |at: &str, history: &Shared, stop: &AtomicBool| {
-            librdkafka::produce(at, pace, history, stop)
-        };
-        let producer = spawn(&stop_producer, Box::new(produce));
-        for protocol in ["classic", "classic", "consumer", "consumer"] {
-            let consume = move |at: &str, history: &Shared, stop: &AtomicBool| {
-                librdkafka::consume(at, protocol, history, stop)
+        let (mut producers, mut producer) = (vec!["java".to_owned()], None);
+        let Clients { pace, poll, .. } = *clients;
+        if clients.login.is_none() {
+            producers.push("librdkafka".to_owned());
+            let produce = move |at: &Servers, history: &Shared, stop: &AtomicBool| {
+                librdkafka::produce(&at.bootstrap, pace, history, stop)
             };
-            spawn(&stop_consumers, Box::new(consume));
+            producer = Some(spawn(&stop_producer, Box::new(produce)));
+            for protocol in ["classic", "classic", "consumer", "consumer"] {
+                let consume = move |at: &Servers, history: &Shared, stop: &AtomicBool| {
+                    librdkafka::consume(&at.bootstrap, protocol, history, stop)
+                };
+                spawn(&stop_consumers, Box::new(consume));
+            }
         }
-        spawn(&stop_consumers, Box::new(watch_commits));
-        Ok(Self { history, java, producer, stop_producer, stop_consumers, has_java_flushed })
+        let both = |client| [format!("{client}-classic"), format!("{client}-consumer")];
+        let groups: Vec<_> = producers.iter().flat_map(both).collect();
+        let watched = groups.clone();
+        let watch = move |at: &Servers, history: &Shared, stop: &AtomicBool| {
+            watch_commits(at, &watched, poll / 2, history, stop)
+        };
+        spawn(&stop_consumers, Box::new(watch));
+        Ok(Self {
+            history,
+            producers,
+            groups,
+            java,
+            producer,
+            stop_producer,
+            stop_consumers,
+            has_java_flushed,
+        })
     }
 
     /// Waits until each producer has had a new record acknowledged in each partition.
     pub fn wait_for_writes(&self) -> Outcome<()> {
         let before = self.history.lock().produced.clone();
         self.wait(|history| {
-            let mut all = pairs(&PRODUCERS);
+            let mut all = pairs(&self.producers);
             let stuck = all.find(|key| history.produced.get(key) <= before.get(key))?;
             Some(format!("no write is acknowledged for {stuck:?}"))
         })
@@ -80,11 +111,11 @@ impl Load {
     pub fn wait_for_commits(&self) -> Outcome<()> {
         let ends: Vec<_> = (0..PARTITIONS).map(|it| self.history.lock().end(it)).collect();
         self.wait(|history| {
-            let mut all = pairs(&GROUPS).zip(ends.iter().cycle());
+            let mut all = pairs(&self.groups).zip(ends.iter().cycle());
             let (stuck, end) = all.find(|(key, end)| history.committed.get(key) < Some(end))?;
             Some(format!("{stuck:?} has committed {:?} of {end}", history.committed.get(&stuck)))
         })?;
-        let checks = self.history.lock().commit_checks + GROUPS.len();
+        let checks = self.history.lock().commit_checks + self.groups.len();
         self.wait(|it| (it.commit_checks < checks).then(|| "offsets cannot be read".to_owned()))
     }
 
@@ -93,14 +124,15 @@ impl Load {
         self.stop_producer.store(true, Ordering::Relaxed);
         drop(self.java.stdin.take());
         self.wait(|_| {
-            let done = self.producer.is_finished() && self.has_java_flushed.load(Ordering::SeqCst);
+            let done = self.producer.as_ref().is_none_or(JoinHandle::is_finished)
+                && self.has_java_flushed.load(Ordering::SeqCst);
             (!done).then(|| "records are not acknowledged".to_owned())
         })?;
         self.wait_for_commits()
     }
 
     /// Waits until nothing is `missing`. A client's failure ends the wait as an error.
-    fn wait(&self, missing: impl Fn(&History) -> Option<String>) -> Outcome<()> {
+    pub fn wait(&self, missing: impl Fn(&History) -> Option<String>) -> Outcome<()> {
         view::patiently(|| {
             let history = self.history.lock();
             match (history.failures.first(), missing(&history)) {
@@ -121,19 +153,21 @@ impl Drop for Load {
     }
 }
 
-/// A client's thread, given the bootstrap servers, the history and a flag.
-type Work = dyn FnOnce(&str, &Shared, &AtomicBool) -> Outcome<()> + Send;
+/// A client's thread, given the servers, the history and a flag.
+type Work = dyn FnOnce(&Servers, &Shared, &AtomicBool) -> Outcome<()> + Send;
 
-fn pairs(names: &[&str]) -> impl Iterator<Item = (String, i32)> {
-    names.iter().flat_map(|name| (0..PARTITIONS).map(|partition| ((*name).to_owned(), partition)))
+fn pairs(names: &[String]) -> impl Iterator<Item = (String, i32)> {
+    names.iter().flat_map(|name| (0..PARTITIONS).map(|partition| (name.clone(), partition)))
 }
 
-fn java(bootstrap: &str, jars: &Path, pace: Duration) -> Command {
+fn java(bootstrap: &str, clients: &Clients<'_>) -> Command {
     let mut java = Command::new("java");
     java.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]);
-    java.arg("-cp").arg(jars.join("*"));
+    java.arg("-cp").arg(clients.jars.join("*"));
     java.arg(millrace_tests::folder().join("clients/java/Chaos.java"));
-    java.args([bootstrap, TOPIC, &PARTITIONS.to_string(), &pace.as_millis().to_string()]);
+    java.args([bootstrap, TOPIC, &PARTITIONS.to_string()]);
+    java.args([clients.pace, clients.poll].map(|it| it.as_millis().to_string()))
+        .args(clients.login);
     kernel::end_with_parent(java.stdin(Stdio::piped()).stdout(Stdio::piped()));
     java
 }
@@ -150,10 +184,16 @@ fn follow_java(output: impl BufRead, history: &Shared, has_flushed: &AtomicBool)
 
 /// Reads the groups' offsets until `stop`. As in Kafka, a coordinator that is cut off does not know
 /// of its successor's commits, so it only has to show those from before.
-fn watch_commits(bootstrap: &str, history: &Shared, stop: &AtomicBool) -> Outcome<()> {
-    let mut admin = view::admin(bootstrap)?;
-    for group in GROUPS.iter().cycle().take_while(|_| !stop.load(Ordering::Relaxed)) {
-        thread::sleep(Duration::from_millis(50));
+fn watch_commits(
+    servers: &Servers,
+    groups: &[String],
+    interval: Duration,
+    history: &Shared,
+    stop: &AtomicBool,
+) -> Outcome<()> {
+    let mut admin = view::patiently(|| view::admin(servers))?;
+    for group in groups.iter().cycle().take_while(|_| !stop.load(Ordering::Relaxed)) {
+        thread::sleep(interval);
         let acknowledged = {
             let history = history.lock();
             history.committed_before_isolation.as_ref().unwrap_or(&history.committed).clone()

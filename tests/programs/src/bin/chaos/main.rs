@@ -1,7 +1,7 @@
 //! Keeps a cluster of three real nodes under load from librdkafka and Java clients while it kills,
 //! pauses, partitions and wipes them, cuts their power, and fills, hangs and corrupts their disks.
-//! Afterwards the files of all replicas must hold everything that the clients were told. See
-//! `tests/README.md`.
+//! Afterwards the files of all replicas must hold everything that the clients were told. The
+//! command `soak` runs these faults for an hour with all features on. See `tests/README.md`.
 
 mod check;
 mod disk_faults;
@@ -9,6 +9,7 @@ mod history;
 mod librdkafka;
 mod load;
 mod nodes;
+mod soak;
 
 use std::{
     collections::BTreeMap,
@@ -19,8 +20,8 @@ use std::{
 };
 
 use check::Violation;
-use clap::Parser;
-use load::Load;
+use clap::{Parser, Subcommand};
+use load::{Clients, Load};
 use millrace_net::client::admin::{AlterOp, Resource};
 use millrace_tests::{
     broker,
@@ -29,7 +30,7 @@ use millrace_tests::{
     power::Cut,
     random::Random,
     speed,
-    view::{self, View},
+    view::{self, Servers, View},
 };
 use nodes::{Nodes, PeerProtocol};
 
@@ -44,7 +45,10 @@ const FREQUENT_SCRUBS: [(&str, &str); 1] = [("millrace.scrub.interval.ms", "1000
 
 /// Faults in a cluster of three nodes under load
 #[derive(Parser)]
+#[command(args_conflicts_with_subcommands = true)]
 struct Arguments {
+    #[command(subcommand)]
+    mode: Option<Mode>,
     /// Kills of a partition's leader; every other one hits the controller
     #[arg(long, default_value_t = 100)]
     kills: usize,
@@ -79,14 +83,20 @@ struct Arguments {
     #[arg(long, default_value_t = 20)]
     pace_ms: u64,
     /// Seed for the order, victims and lengths of the faults [default: the current time]
-    #[arg(long)]
+    #[arg(long, global = true)]
     seed: Option<u64>,
     /// Instead of the faults, cut the power of disks that ignore flushes, and expect a loss
     #[arg(long)]
     plant_loss: bool,
     /// The Java client's jars. Set by this program for its run in a new network namespace.
-    #[arg(long, hide = true)]
+    #[arg(long, hide = true, global = true)]
     jars: Option<PathBuf>,
+}
+
+#[derive(Subcommand)]
+enum Mode {
+    /// Run secured nodes with all features on, under faults and operators' commands
+    Soak(soak::Arguments),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -123,7 +133,11 @@ struct Cost {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    match arguments.jars.as_ref().map_or_else(enter_namespace, |jars| run(&arguments, jars)) {
+    let outcome = match &arguments.jars {
+        Some(jars) => run(&arguments, jars),
+        None => enter_namespace(&arguments),
+    };
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("chaos: {error}");
@@ -133,24 +147,33 @@ fn main() -> ExitCode {
 }
 
 /// Installs what needs the host's network, and starts this program again without that network.
-fn enter_namespace() -> Outcome<()> {
+fn enter_namespace(arguments: &Arguments) -> Outcome<()> {
     if !kernel::is_root() || !Path::new("/dev/fuse").exists() {
         return Err("not run: namespaces and power cuts need root and /dev/fuse".into());
     }
     let jars = install::java_client(kafka::VERSION)?;
+    if arguments.mode.is_some() {
+        soak::install()?;
+    }
     network::enter_namespace(&["--jars".as_ref(), jars.as_os_str()])
 }
 
 fn run(arguments: &Arguments, jars: &Path) -> Outcome<()> {
     let seed = arguments.seed.unwrap_or(UNIX_EPOCH.elapsed()?.as_secs());
     println!("seed {seed}, {}", broker::binary().display());
+    if let Some(Mode::Soak(soak)) = &arguments.mode {
+        return soak::run(soak, jars, seed).map_err(|it| format!("--seed {seed}: {it}").into());
+    }
     let mut folder = broker::fresh_folder("chaos");
     let settings: &[_] = if arguments.corrupt_disks > 0 { &FREQUENT_SCRUBS } else { &[] };
-    let nodes = Nodes::start(folder.path(), arguments.peer_protocol, settings)?;
-    let bootstrap = nodes.cluster.bootstrap();
-    view::create_topic(&bootstrap, TOPIC, PARTITIONS)?;
-    let load = Load::start(&bootstrap, jars, Duration::from_millis(arguments.pace_ms))?;
-    let mut run = Run { load, nodes, bootstrap, random: Random::new(seed) };
+    let mut nodes = Nodes::configure(folder.path(), arguments.peer_protocol, settings)?;
+    nodes.cluster.node(2).set("millrace.shards", "2");
+    nodes.cluster.start_all();
+    let servers = Servers::plaintext(&nodes.cluster.bootstrap());
+    view::create_topic(&servers, TOPIC, PARTITIONS)?;
+    let [pace, poll] = [arguments.pace_ms, 100].map(Duration::from_millis);
+    let load = Load::start(&servers, &Clients { jars, login: None, pace, poll })?;
+    let mut run = Run { load, nodes, servers, random: Random::new(seed), stretch: 1, spared: None };
     let outcome = if arguments.plant_loss { run.plant_loss() } else { run.all_faults(arguments) };
     if let Err(error) = outcome {
         run.nodes.reap();
@@ -178,17 +201,19 @@ fn schedule(arguments: &Arguments, random: &mut Random) -> Vec<(Fault, usize)> {
     ];
     let numbered = |(fault, count)| (0..count).map(move |number| (fault, number));
     let mut faults: Vec<_> = counts.into_iter().flat_map(numbered).collect();
-    for last in (1..faults.len()).rev() {
-        faults.swap(last, random.below(last + 1));
-    }
+    random.shuffle(&mut faults);
     faults
 }
 
 struct Run {
     load: Load,
     nodes: Nodes,
-    bootstrap: String,
+    servers: Servers,
     random: Random,
+    /// The factor by which the nodes' fail-over timers, and so the faults, are longer than usual.
+    stretch: u32,
+    /// A node that no kill or wipe of a single node hits.
+    spared: Option<i32>,
 }
 
 impl Run {
@@ -200,7 +225,7 @@ impl Run {
             println!("{fault:?}: {count} of {each:.1?} each, longest pause {longest_pause:.2?}");
         }
         self.load.drain()?;
-        View::in_sync(&self.bootstrap, TOPIC)?;
+        View::in_sync(&self.servers, TOPIC)?;
         self.load.wait_for_commits()?;
         self.nodes.reap();
         // The check reads segments, and a startup moves the records of the journals there.
@@ -256,7 +281,7 @@ impl Run {
     /// Waits until the cluster is whole and all clients make progress.
     fn recover(&mut self) -> Outcome<()> {
         self.load.wait_for_writes()?;
-        View::in_sync(&self.bootstrap, TOPIC)?;
+        View::in_sync(&self.servers, TOPIC)?;
         self.load.wait_for_commits()?;
         self.load.history.lock().committed_before_isolation = None;
         Ok(())
@@ -265,15 +290,18 @@ impl Run {
     /// Causes one fault, and ends it. Returns a description.
     fn inject(&mut self, fault: Fault, number: usize) -> Outcome<String> {
         thread::sleep(Duration::from_millis(self.random.between(0, 300)));
-        let view = View::with_leaders(&self.bootstrap, TOPIC)?;
+        let view = View::with_leaders(&self.servers, TOPIC)?;
         let leader = view.partitions[self.random.below(view.partitions.len())].leader;
         let controller = view.quorum.leader_id;
-        let id = if number.is_multiple_of(2) { controller } else { leader };
+        let mut id = if number.is_multiple_of(2) { controller } else { leader };
+        if self.spared == Some(id) && !fault.is_isolation() {
+            id = id % 3 + 1;
+        }
         let led = view.partitions.iter().filter(|it| it.leader == id).count();
         let role = if id == controller { "controller and " } else { "" };
         let victim = format!("of node {id} ({role}leader of {led})");
         // Most isolations outlast the limit of 2.5 s on silence.
-        let length = Duration::from_millis(self.random.between(1500, 5000));
+        let length = Duration::from_millis(self.random.between(1500, 5000)) * self.stretch;
         if fault.is_isolation() {
             let mut history = self.load.history.lock();
             history.committed_before_isolation = Some(history.committed.clone());
@@ -299,7 +327,7 @@ impl Run {
                 let cut = [Cut::Torn, Cut::Dropped, Cut::Reordered][number % 3];
                 self.nodes.cut_power(cut, &mut self.random).map(|()| format!("({cut:?})"))?
             }
-            Fault::Wipe => self.nodes.wipe(id).map(|()| victim)?,
+            Fault::Wipe => self.nodes.wipe(id, &self.servers).map(|()| victim)?,
             Fault::FullDisk | Fault::HungDisk | Fault::CorruptDisk => {
                 format!("{victim}, {}", self.sicken(fault, id, number / 2, length)?)
             }
@@ -332,7 +360,7 @@ impl Run {
 
     fn alter_topic(&self, change: AlterOp) -> Outcome<()> {
         let (topic, changes) = (Resource::Topic(TOPIC.into()), [change]);
-        view::patiently(|| Ok(view::admin(&self.bootstrap)?.alter_configs(&topic, &changes)?))
+        view::patiently(|| Ok(view::admin(&self.servers)?.alter_configs(&topic, &changes)?))
     }
 
     /// Shows that the check notices a loss.

@@ -19,7 +19,7 @@ use millrace_tests::{
     power::{Cut, Disk, run},
     random::Random,
     suspend::Suspended,
-    view::{self, View},
+    view::{self, Servers, View},
 };
 
 use crate::{
@@ -60,17 +60,18 @@ pub enum PeerProtocol {
 pub struct Nodes {
     /// Their processes.
     pub cluster: Cluster,
+    /// The issuer of their certificates.
+    pub authority: Authority,
     disks: Vec<Disk>,
     points: Vec<PathBuf>,
     network: Network,
-    _authority: Authority,
     /// How many unflushed writes the power cuts have hit.
     pub unflushed_writes: usize,
 }
 
 impl Nodes {
-    /// Starts them with their disks in `folder`. Node 2 has two shards, and the others have one.
-    pub fn start(folder: &Path, peers: PeerProtocol, more: &[(&str, &str)]) -> Outcome<Self> {
+    /// Creates their network, and their disks in `folder`. They do not run yet.
+    pub fn configure(folder: &Path, peers: PeerProtocol, more: &[(&str, &str)]) -> Outcome<Self> {
         let (network, authority, mut disks) = (Network::create()?, Authority::new("ca"), vec![]);
         let mut cluster = Cluster::configure(&HOSTS, HOSTS.len(), &[&SETTINGS, more].concat());
         let points = IDS.map(|id| folder.join(format!("disk-{id}"))).to_vec();
@@ -82,11 +83,7 @@ impl Nodes {
             secure(node, peers, &authority);
             node.launch_with(&launcher.iter().map(String::as_str).collect::<Vec<_>>());
         }
-        cluster.node(2).set("millrace.shards", "2");
-        let mut nodes =
-            Self { cluster, disks, points, network, _authority: authority, unflushed_writes: 0 };
-        nodes.cluster.start_all();
-        Ok(nodes)
+        Ok(Self { cluster, authority, disks, points, network, unflushed_writes: 0 })
     }
 
     /// Kills all nodes at the same moment.
@@ -206,16 +203,15 @@ impl Nodes {
     }
 
     /// Restarts a node without any of its files, and waits until it has its vote and data back.
-    pub fn wipe(&mut self, id: i32) -> Outcome<()> {
-        let bootstrap = self.cluster.bootstrap();
-        View::in_sync(&bootstrap, TOPIC)?;
+    pub fn wipe(&mut self, id: i32, servers: &Servers) -> Outcome<()> {
+        View::in_sync(servers, TOPIC)?;
         let node = self.cluster.node(id);
         node.kill();
         run(Command::new("rm").arg("-r").arg(node.data_dir()))?;
         node.start();
         // It observes the quorum until it has replaced its former self.
         view::patiently(|| {
-            let quorum = View::in_sync(&bootstrap, TOPIC)?.quorum;
+            let quorum = View::in_sync(servers, TOPIC)?.quorum;
             let lags = quorum.voters.iter().any(|it| it.log_end_offset < quorum.high_watermark);
             match lags || !quorum.observers.is_empty() || quorum.voters.len() != IDS.len() {
                 true => Err(format!("the wiped voter is not replaced: {quorum:?}").into()),
@@ -226,7 +222,8 @@ impl Nodes {
 
     /// Reads each node's files of a partition, through other processes: this one serves the disks.
     pub fn replicas(&mut self, partition: i32) -> Outcome<Vec<Replica>> {
-        let script = r#"exec "$0" log dump --records "$1"/*.log"#;
+        // A partition without records may have no segment.
+        let script = r#"set -- "$1"/*.log; [ ! -e "$1" ] || exec "$0" log dump --records "$@""#;
         let read = |folder: PathBuf| {
             let mut dump = broker::millrace(Path::new("sh"));
             let output = dump.args(["-c", script]).arg(broker::binary()).arg(&folder).output()?;
@@ -255,7 +252,7 @@ fn index(id: i32) -> usize {
     usize::try_from(id - 1).expect("IDs start at 1")
 }
 
-/// Gives a node a certificate and a password for its peer listener. Clients stay in plaintext.
+/// Gives a node a certificate and a password for its peer listener.
 fn secure(node: &mut Node, protocol: PeerProtocol, authority: &Authority) {
     let (protocol, principals) = match protocol {
         PeerProtocol::Plaintext => return,

@@ -13,7 +13,7 @@ use millrace_tests::{
     java::Java,
     port::free_port,
     transcript::{Transcript, tail},
-    view::{self, View, patiently},
+    view::{self, Servers, View, patiently},
 };
 
 use crate::{
@@ -101,7 +101,7 @@ impl Run {
         let feed = if let Route::TableToTopic(_) = system.route {
             Feed::to_table(Postgres::start(port)?)
         } else {
-            view::create_topic(&first, feed::TOPIC, PARTITIONS)?;
+            view::create_topic(&Servers::plaintext(&first), feed::TOPIC, PARTITIONS)?;
             Feed::to_topic(&first)?
         };
         feed.send_up_to(BACKLOG);
@@ -214,7 +214,7 @@ impl Run {
 ///
 /// The broker is the transaction coordinator if there is one, or else the group coordinator.
 fn victim(cluster: &mut Cluster, topic: &str) -> Outcome<(i32, String)> {
-    let partitions = View::in_sync(&cluster.bootstrap(), topic)?.partitions;
+    let partitions = View::in_sync(&Servers::plaintext(&cluster.bootstrap()), topic)?.partitions;
     let topics = cluster.admin().metadata(None)?.topics;
     let (chosen_by, victim) = ["__transaction_state", "__consumer_offsets", topic]
         .into_iter()

@@ -19,7 +19,7 @@ use millrace_tests::{
     install::Outcome,
     kernel,
     network::{self, HOSTS, Network},
-    view::{self, View},
+    view::{self, Servers, View},
 };
 use writer::Writer;
 
@@ -70,7 +70,7 @@ fn run(arguments: &Arguments) -> Outcome<()> {
     let mut network = Network::create()?;
     let cluster = start_cluster(&network);
     let (bootstrap, partitions) = (cluster.bootstrap(), arguments.partitions);
-    view::create_topic(&bootstrap, TOPIC, partitions)?;
+    view::create_topic(&Servers::plaintext(&bootstrap), TOPIC, partitions)?;
     let writer = Writer::start(&bootstrap, partitions, &arguments.producer_property)?;
     println!("broker\tpartitions\tsignal\tnode\tcontroller\tfirst_ms\tpause_ms\twrites\tfailed");
     let mut long_pauses = 0;
@@ -132,12 +132,13 @@ fn cut(
 
 /// Waits until all replicas are in sync and each node leads its third of the partitions.
 fn elect_preferred_leaders(bootstrap: &str) -> Outcome<View> {
+    let servers = Servers::plaintext(bootstrap);
     view::patiently(|| {
-        let view = View::in_sync(bootstrap, TOPIC)?;
+        let view = View::in_sync(&servers, TOPIC)?;
         if view.partitions.iter().all(|it| it.replicas.first() == Some(&it.leader)) {
             return Ok(view);
         }
-        view::admin(bootstrap)?.elect_leaders(Election::Preferred, None)?;
+        view::admin(&servers)?.elect_leaders(Election::Preferred, None)?;
         Err("the preferred leaders do not return".into())
     })
 }

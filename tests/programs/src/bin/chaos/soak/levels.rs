@@ -1,0 +1,111 @@
+//! Samples of a node's descriptors, threads and memory, and the check that they level off.
+
+use std::{fmt, fs};
+
+use millrace_tests::{install::Outcome, kernel};
+
+/// The name of each level, and by how much it may grow.
+const LEVELS: [(&str, u64); 3] =
+    [("descriptors", 24), ("threads", 4), ("KiB outside the cache", 16 << 10)];
+
+/// A node's metrics page.
+pub struct Metrics(String);
+
+impl Metrics {
+    pub fn new(page: String) -> Self {
+        Self(page)
+    }
+
+    /// The groups whose lag it shows.
+    pub fn groups_with_lag(&self) -> impl Iterator<Item = String> {
+        let series = self.0.lines().filter(|line| line.starts_with("millrace_group_lag_records{"));
+        series.filter_map(|it| Some(it.split_once("group=\"")?.1.split_once('"')?.0.to_owned()))
+    }
+
+    /// The sum of a metric's series whose labels contain `label`. Each must be a whole number.
+    pub fn sum(&self, name: &str, label: &str) -> Outcome<u64> {
+        let series = self.0.lines().filter_map(|line| line.strip_prefix(name));
+        let own = series.filter(|rest| rest.starts_with([' ', '{']) && rest.contains(label));
+        let values = own.filter_map(|rest| rest.rsplit(' ').next());
+        let values: Vec<u64> =
+            values.map(|it| it.trim_end_matches(".0").parse()).collect::<Result<_, _>>()?;
+        values.into_iter().reduce(|a, b| a + b).ok_or_else(|| format!("no metric {name}").into())
+    }
+}
+
+/// One measurement of a node.
+#[derive(Clone, Copy, Debug)]
+pub struct Sample {
+    /// In the order of [`LEVELS`].
+    levels: [u64; 3],
+    cache_bytes: u64,
+    /// The shards' buffers in use, which are part of the memory outside the cache.
+    buffer_bytes: u64,
+}
+
+impl Sample {
+    /// Measures a running node. io_uring's workers belong to the kernel, and do not count.
+    pub fn of(pid: u32, metrics: &Metrics) -> Outcome<Self> {
+        let descriptors = fs::read_dir(format!("/proc/{pid}/fd"))?.count();
+        let tasks = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
+        let names = tasks.filter_map(|it| fs::read_to_string(it.path().join("comm")).ok());
+        let threads = names.filter(|name| !name.starts_with("iou-")).count();
+        let cache_bytes = metrics.sum("millrace_cache_used_bytes", "")?;
+        let buffer_bytes = metrics.sum("millrace_shard_buffer_used_bytes", "")?;
+        let outside = kernel::anonymous_bytes(pid)?.saturating_sub(cache_bytes);
+        Ok(Self {
+            levels: [descriptors as u64, threads as u64, outside >> 10],
+            cache_bytes,
+            buffer_bytes,
+        })
+    }
+}
+
+impl fmt::Display for Sample {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ([descriptors, threads, kib], cache) = (self.levels, self.cache_bytes >> 10);
+        let buffers = self.buffer_bytes >> 10;
+        write!(out, "{descriptors} fds, {threads} threads, {kib} ({buffers}) + {cache} KiB")
+    }
+}
+
+/// Describes the median of each level in each quarter of the samples, and names the levels that
+/// grow from the second quarter to the last. The first quarter is the warm-up.
+pub fn trend(samples: &[Sample]) -> (String, Vec<&'static str>) {
+    let (mut lines, mut growing) = (Vec::new(), Vec::new());
+    for (index, (name, growth_max)) in LEVELS.into_iter().enumerate() {
+        let medians = [0, 1, 2, 3].map(|quarter| {
+            let part = &samples[samples.len() * quarter / 4..samples.len() * (quarter + 1) / 4];
+            let mut values: Vec<_> = part.iter().map(|it| it.levels[index]).collect();
+            values.sort_unstable();
+            values.get(values.len() / 2).copied().unwrap_or(0)
+        });
+        lines.push(format!("{name} {medians:?}"));
+        if medians[3] > medians[1] + growth_max {
+            growing.push(name);
+        }
+    }
+    (format!("medians by quarter of {} samples: {}", samples.len(), lines.join(", ")), growing)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steady_growth_is_a_leak_but_a_warm_up_or_a_spike_is_not() {
+        for (index, (name, growth_max)) in LEVELS.into_iter().enumerate() {
+            let growing = |level: fn(u64) -> u64| {
+                let sample = |time| {
+                    let mut levels = [100; 3];
+                    levels[index] += level(time) * growth_max / 10;
+                    Sample { levels, cache_bytes: 0, buffer_bytes: 0 }
+                };
+                trend(&(0..40).map(sample).collect::<Vec<_>>()).1
+            };
+            assert_eq!(growing(|time| time), [name]);
+            assert!(growing(|time| time.min(10) * 10).is_empty());
+            assert!(growing(|time| if time == 39 { 1000 } else { 0 }).is_empty());
+        }
+    }
+}
