@@ -15,11 +15,12 @@ use super::{
 use crate::wire::ApiId;
 
 /// All that a node may send after it has logged in to measure consumer lag, or for the console.
-const LAG_APIS: [ApiId; 12] = [
+const LAG_APIS: [ApiId; 15] = [
     ApiId::ApiVersions,
     ApiId::ConsumerGroupDescribe,
     ApiId::DescribeGroups,
     ApiId::DescribeLogDirs,
+    ApiId::DescribeShareGroupOffsets,
     ApiId::DescribeTransactions,
     ApiId::Fetch,
     ApiId::FindCoordinator,
@@ -28,6 +29,8 @@ const LAG_APIS: [ApiId; 12] = [
     ApiId::ListTransactions,
     ApiId::Metadata,
     ApiId::OffsetFetch,
+    ApiId::ShareGroupDescribe,
+    ApiId::StreamsGroupDescribe,
 ];
 
 /// The default is that of a plaintext listener.

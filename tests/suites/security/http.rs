@@ -91,6 +91,27 @@ fn without_an_authorizer_only_a_login_that_a_client_listener_takes_opens_private
 }
 
 #[test]
+fn the_login_for_lag_measures_a_share_group() {
+    let settings = [
+        ("inter.broker.listener.name", "SECURE"),
+        ("millrace.metrics.lag.interval.ms", "100"),
+        ("share.coordinator.state.topic.num.partitions", "1"),
+    ];
+    let mut rig = Rig::start("SASL_PLAINTEXT", &[&PLAIN[..], &settings].concat());
+    for line in [
+        "produce --topic jobs",
+        "groups reset-offsets --group workers --topic jobs --share --to-earliest --execute",
+    ] {
+        rig.run(line, "a\nb\n").expect(line);
+    }
+    eventually("its lag is measured", || {
+        let page = Client::plain(rig.metrics).get("/metrics", "");
+        page.contains("{group=\"workers\",topic").then_some(())
+    });
+    assert!(!rig.node().log().contains("may only read"), "{}", rig.node().log());
+}
+
+#[test]
 fn the_login_for_lag_takes_no_client_and_is_off_if_brokers_have_a_user() {
     let settings = [PLAIN[0], PLAIN[1], ("inter.broker.listener.name", "SECURE")];
     let mut rig = Rig::start("SASL_PLAINTEXT", &settings);
