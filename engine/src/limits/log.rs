@@ -100,6 +100,9 @@ pub(crate) const JOURNAL_GATHER_MAX_NS: u64 = 2_000_000;
 /// The length of a trial of another route for large batches, in nanoseconds.
 pub(crate) const ROUTE_TRIAL_NS: u64 = 100_000_000;
 
+/// After a change of the route, so many nanoseconds pass before its measurement begins.
+pub(crate) const ROUTE_SETTLE_NS: u64 = 50_000_000;
+
 /// A period of the best option lasts as long as so many trials.
 pub(crate) const TRIAL_PERIOD_TIMES: u64 = 4;
 
