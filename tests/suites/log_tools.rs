@@ -100,7 +100,8 @@ fn log_directories_that_are_named_like_partitions_are_verified_through_their_par
     let (mut broker, _) = filled(Options::default());
     rot(&mut broker);
     let parent = broker.data_dir().parent().expect("it has one");
-    for name in ["data-1", "node"] {
+    fs::create_dir(parent.join("node-1")).expect("created");
+    for name in ["data-1", "node", "node-1/data"] {
         fs::rename(broker.data_dir(), parent.join(name)).expect("moved");
         assert!(log(&["verify"], parent, 1).contains("a wrong checksum"), "{name}");
         fs::rename(parent.join(name), broker.data_dir()).expect("moved back");

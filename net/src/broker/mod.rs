@@ -288,7 +288,7 @@ impl Running {
         plan.published.fetch_max(plan.image.version(), Ordering::AcqRel);
         warn_about_ignored_metadata(&plan.image);
         let kept_power = self.control.as_ref().map(Control::has_kept_power);
-        replay::journals(&plan.config, &plan.image, options, kept_power)?;
+        replay::journals(&plan.config, options, kept_power)?;
         let plan = Arc::new(plan);
         let shard_plan = plan.clone();
         let shards = run_shards(options, move |context| shard::run(context, shard_plan.clone()))?;

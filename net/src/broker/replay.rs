@@ -14,11 +14,9 @@ use millrace_engine::{
         runtime::{RuntimeOptions, ShardContext, run_shards},
     },
     log::{
-        inspect::partition_named, is_journal_manifest_name, is_journal_name,
-        missing_journaled_logs, missing_journals, replay_journals, replay_journals_after_kill,
+        is_journal_manifest_name, is_journal_name, missing_journals, replay_journals,
+        replay_journals_after_kill,
     },
-    meta::Image,
-    types::PartitionIndex,
 };
 
 /// Replays all directories concurrently, on one temporary shard. The caller holds their locks.
@@ -26,19 +24,18 @@ use millrace_engine::{
 /// `None` on a single node.
 pub(super) fn journals(
     config: &Arc<BrokerConfig>,
-    image: &Arc<Image>,
     options: &RuntimeOptions,
     kept_power: Option<bool>,
 ) -> Result<()> {
     if !config.log_dirs.iter().any(|directory| may_have_journals(directory)) {
         return Ok(());
     }
-    let (config, image, outcome) = (config.clone(), image.clone(), Arc::new(OnceLock::new()));
+    let (config, outcome) = (config.clone(), Arc::new(OnceLock::new()));
     let shard_outcome = outcome.clone();
     let main = move |_: ShardContext<()>| {
-        let (config, image, outcome) = (config.clone(), image.clone(), shard_outcome.clone());
+        let (config, outcome) = (config.clone(), shard_outcome.clone());
         async move {
-            let replays = config.log_dirs.iter().map(|it| replay(&config, &image, it, kept_power));
+            let replays = config.log_dirs.iter().map(|it| replay(&config, it, kept_power));
             let replayed = join_all(replays).await;
             outcome.get_or_init(|| replayed.into_iter().collect::<Result<()>>());
         }
@@ -56,52 +53,26 @@ fn may_have_journals(directory: &Path) -> bool {
     entries.any(|entry| entry.map_or(true, |it| is_of_journal(&it.file_name().to_string_lossy())))
 }
 
-async fn replay(
-    config: &BrokerConfig,
-    image: &Image,
-    directory: &Path,
-    kept_power: Option<bool>,
-) -> Result<()> {
+async fn replay(config: &BrokerConfig, directory: &Path, kept_power: Option<bool>) -> Result<()> {
     let opened = RealDisk::open(directory).await;
     let disk = opened.map_err(|error| Error::from_io(&directory.display().to_string(), &error))?;
     if kept_power.is_none() {
-        let what = "journal files that may hold acknowledged records";
-        refuse_missing(config, directory, what, &missing_journals(&disk, directory).await?)?;
+        refuse_missing(config, directory, &missing_journals(&disk, directory).await?)?;
     }
-    let mut logs = missing_journaled_logs(&disk, directory).await?;
-    logs.retain(|name| has_only_copy(image, name));
-    let what = "directories or segments of partitions whose last records are in its journals";
-    refuse_missing(config, directory, what, &logs)?;
     match kept_power {
         Some(true) => replay_journals_after_kill(&disk, directory).await,
         Some(false) | None => replay_journals(&disk, directory).await,
     }
 }
 
-/// Whether no other node is known to have all committed records of the partition with this `name`.
-fn has_only_copy(image: &Image, name: &str) -> bool {
-    let state = partition_named(name)
-        .and_then(|(topic, index)| image.topic(topic)?.partition(PartitionIndex(index)));
-    let node = image.node_id();
-    state.is_some_and(|state| {
-        let is_alone = state.isr.iter().chain(&state.eligible).all(|it| *it == node);
-        !image.is_replicated() || (is_alone && state.replicas.contains(&node))
-    })
-}
-
-/// Without another copy of the records, the node would give their offsets to new ones.
-fn refuse_missing(
-    config: &BrokerConfig,
-    directory: &Path,
-    what: &str,
-    names: &[String],
-) -> Result<()> {
+/// A single node has no other copy of the records, and would give their offsets to new ones.
+fn refuse_missing(config: &BrokerConfig, directory: &Path, names: &[String]) -> Result<()> {
     if names.iter().all(|name| config.forgets_file(name)) {
         return Ok(());
     }
     let text = format!(
-        "{} lacks {what}; put them back, or set millrace.forgotten.files={} to start without them \
-         (their records are lost)",
+        "{} lacks journal files that may hold acknowledged records; put them back, or set \
+         millrace.forgotten.files={} to start without them (their records are lost)",
         directory.display(),
         names.join(",")
     );

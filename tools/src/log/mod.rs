@@ -26,6 +26,9 @@ use crate::{
     table::Table,
 };
 
+/// How far below a given directory the commands look for log directories.
+const SEARCH_LEVELS: usize = 4;
+
 /// The figures of a log, for people and for programs.
 const FIGURES: [(&str, &str); 6] = [
     ("LOG-START", "log_start_offset"),
@@ -95,11 +98,9 @@ impl Partitions {
             if dir.is_file() {
                 return Err(no_log(dir));
             }
-            // Log directories often have names like those of partitions, such as `data-1`.
-            let mut log_dirs: Vec<_> = list(dir)?.iter().map(|name| dir.join(name)).collect();
-            log_dirs.retain(|inside| is_log_dir(inside));
-            log_dirs.sort_unstable();
-            let own = partitions_in(dir)?;
+            // Log directories and their parents may be named like partitions, such as `data-1`.
+            let (mut own, log_dirs) = (partitions_in(dir)?, log_dirs_below(dir, SEARCH_LEVELS));
+            own.retain(|path| !log_dirs.iter().any(|log_dir| log_dir.starts_with(path)));
             if own.is_empty() && log_dirs.is_empty() && !dir.join("millrace.meta").exists() {
                 return Err(no_log(dir));
             }
@@ -113,8 +114,19 @@ impl Partitions {
     }
 }
 
-fn list(dir: &Path) -> Outcome<Vec<String>> {
-    ReadOnlyDisk::wait(ReadOnlyDisk.list(dir)).map_err(at(dir))
+/// The log directories up to so many `levels` below `dir`. A log directory has none.
+fn log_dirs_below(dir: &Path, levels: usize) -> Vec<PathBuf> {
+    if levels == 0 || is_log_dir(dir) {
+        return Vec::new();
+    }
+    let mut names = ReadOnlyDisk::wait(ReadOnlyDisk.list(dir)).unwrap_or_default();
+    names.sort_unstable();
+    let inside = names.iter().map(|name| dir.join(name)).filter(|path| path.is_dir());
+    let search = |path: PathBuf| match is_log_dir(&path) {
+        true => vec![path],
+        false => log_dirs_below(&path, levels - 1),
+    };
+    inside.flat_map(search).collect()
 }
 
 fn is_log_dir(path: &Path) -> bool {
@@ -123,11 +135,11 @@ fn is_log_dir(path: &Path) -> bool {
 
 /// The partition directories in `dir`, and `dir` if it is one.
 fn partitions_in(dir: &Path) -> Outcome<Vec<PathBuf>> {
-    let names = list(dir)?;
+    let names = ReadOnlyDisk::wait(ReadOnlyDisk.list(dir)).map_err(at(dir))?;
     let mut inside: Vec<_> = names.iter().filter_map(|it| inspect::partition_named(it)).collect();
     inside.sort_unstable();
     let inside = inside.iter().map(|(topic, index)| dir.join(format!("{topic}-{index}")));
-    let mut found: Vec<_> = inside.filter(|path| path.is_dir() && !is_log_dir(path)).collect();
+    let mut found: Vec<_> = inside.filter(|path| path.is_dir()).collect();
     if names.iter().any(|name| name == "partition.metadata" || inspect::is_segment(name)) {
         found.push(dir.to_owned());
     }
