@@ -42,6 +42,7 @@ fn a_new_leader_recognizes_a_retry_of_each_of_the_last_five_batches() {
 
     // This leader has learned the producer's state only by copying the log.
     fs::remove_dir_all(cluster.node(1).data_dir().join("once-0")).expect("our own folder");
+    cluster.node(1).set("millrace.forgotten.files", "once-0");
     cluster.node(1).start();
     cluster.elect_preferred("once");
     send(&mut cluster, 4..10);

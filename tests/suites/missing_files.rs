@@ -8,9 +8,10 @@ use std::{
 use millrace_tests::{
     broker::{Broker, Options},
     cluster::{Cluster, eventually},
+    cluster_records,
     command::{done, run},
     kernel::Signal,
-    wire::Connection,
+    wire::{ApiKey, Connection, produce_body, produced_at},
 };
 
 fn connect(broker: &Broker) -> Connection {
@@ -98,6 +99,11 @@ fn a_missing_partition_directory_is_recreated_only_on_request() {
 
 /// A killed broker whose journal has the last record of `t`, and that record.
 fn killed_with_journal() -> (Broker, String) {
+    killed_with_journal_after(|_| ())
+}
+
+/// As [`killed_with_journal`], and `finish` runs after that record.
+fn killed_with_journal_after(finish: impl Fn(&Broker)) -> (Broker, String) {
     let options = Options::default().with_shards(1).with("millrace.journal.bytes", "1048576");
     let mut broker = Broker::start(options.with("millrace.journal.min.appends.per.second", "1"));
     connect(&broker).create_topic("t", 1).expect("created");
@@ -113,7 +119,8 @@ fn killed_with_journal() -> (Broker, String) {
             at.is_some_and(|at| file[at / 4_096 * 4_096..].starts_with(&file[16..24]))
         };
         let has_it = || files(&dir, ".journal").iter().flat_map(fs::read).any(is_live);
-        has_it().then(|| broker.kill())?;
+        has_it().then(|| finish(&broker))?;
+        broker.kill();
         if has_it() {
             return Some(value);
         }
@@ -152,7 +159,43 @@ fn a_log_that_is_put_back_gets_its_journaled_records() {
 }
 
 #[test]
-fn a_member_needs_only_those_journaled_logs_that_no_other_replica_has() {
+fn a_missing_segment_is_noticed_if_its_last_batch_is_partly_deleted() {
+    let (broker, _) = killed_with_journal_after(|broker| {
+        let batch = cluster_records::batch((-1, -1), &[("k", "deleted"), ("k", "kept")]);
+        let send = || connect(broker).call(ApiKey::Produce, 7, &produce_body("t", 0, &batch));
+        // The first batch rolls the segment by its timestamp, and so skips the journal.
+        send().expect("answered");
+        let kept = (produced_at(&send().expect("answered")).expect("acknowledged") + 1).to_string();
+        done(broker, &["topics", "delete-records", "--topic", "t:0", "--before-offset", &kept], "");
+    });
+    remove(&broker.data_dir().join("t-0"), ".log");
+    let options = Options { data_dir: Some(broker.data_dir().to_owned()), ..Options::default() };
+    let said = Broker::try_start(options).expect_err("it is refused").stderr;
+    assert!(said.contains("millrace.forgotten.files=t-0 "), "{said}");
+}
+
+#[test]
+fn a_journal_that_returns_too_late_overwrites_nothing() {
+    let (mut broker, value) = killed_with_journal();
+    let (dir, segment) = (broker.data_dir().to_owned(), format!("t-0/{:020}.log", 0));
+    let read = |path: PathBuf| (fs::read(&path).expect("our own file"), path);
+    let journals: Vec<_> = files(&dir, ".journal").into_iter().map(read).collect();
+    remove(&dir, ".journal");
+    fs::remove_dir_all(dir.join("t-0")).expect("our own folder");
+    broker.restart_with(&[("millrace.forgotten.files", "*")]);
+    let newer = vec![b'n'; 500_000];
+    assert_eq!(connect(&broker).produce("t", 0, &newer).expect("acknowledged"), 0);
+    broker.kill();
+    journals.iter().for_each(|(bytes, path)| fs::write(path, bytes).expect("put back"));
+    broker.restart();
+    let stored = fs::read(dir.join(segment)).expect("our own file");
+    assert!(!String::from_utf8_lossy(&stored).contains(&value), "{}", broker.log());
+    assert!(connect(&broker).fetch("t", 0, 0).expect("served").len() > newer.len());
+    assert_eq!(files(&dir, ".journal-unreplayed").len(), journals.len());
+}
+
+#[test]
+fn a_member_starts_without_a_journaled_log_only_on_request() {
     let journal =
         [("millrace.journal.bytes", "1048576"), ("millrace.journal.min.appends.per.second", "1")];
     let mut cluster = Cluster::start_steady(&journal);
@@ -174,8 +217,9 @@ fn a_member_needs_only_those_journaled_logs_that_no_other_replica_has() {
     fs::rename(dir.join("alone-0"), &away).expect("moved");
     node.spawn();
     assert!(!node.wait_for_exit().success());
-    assert!(node.log().contains("millrace.forgotten.files=alone-0 "), "{}", node.log());
+    assert!(node.log().contains("millrace.forgotten.files=alone-0,shared-0 "), "{}", node.log());
     fs::rename(&away, dir.join("alone-0")).expect("moved back");
+    node.set("millrace.forgotten.files", "shared-0");
     node.start();
     for topic in ["alone", "shared"] {
         assert_eq!(cluster.values(topic), values);

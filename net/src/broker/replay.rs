@@ -14,8 +14,8 @@ use millrace_engine::{
         runtime::{RuntimeOptions, ShardContext, run_shards},
     },
     log::{
-        is_journal_manifest_name, is_journal_name, missing_journals, replay_journals,
-        replay_journals_after_kill,
+        is_journal_manifest_name, is_journal_name, missing_journaled_logs, missing_journals,
+        replay_journals, replay_journals_after_kill,
     },
 };
 
@@ -57,22 +57,32 @@ async fn replay(config: &BrokerConfig, directory: &Path, kept_power: Option<bool
     let opened = RealDisk::open(directory).await;
     let disk = opened.map_err(|error| Error::from_io(&directory.display().to_string(), &error))?;
     if kept_power.is_none() {
-        refuse_missing(config, directory, &missing_journals(&disk, directory).await?)?;
+        // A single node has no other copy of the records.
+        let what = "journal files that may hold acknowledged records";
+        refuse_missing(config, directory, what, &missing_journals(&disk, directory).await?)?;
     }
+    // A member cannot know here that the other replicas still have their logs.
+    let what = "directories or segments of partitions whose last records are in its journals";
+    refuse_missing(config, directory, what, &missing_journaled_logs(&disk, directory).await?)?;
     match kept_power {
         Some(true) => replay_journals_after_kill(&disk, directory).await,
         Some(false) | None => replay_journals(&disk, directory).await,
     }
 }
 
-/// A single node has no other copy of the records, and would give their offsets to new ones.
-fn refuse_missing(config: &BrokerConfig, directory: &Path, names: &[String]) -> Result<()> {
+/// Without the files, new records could get the offsets of acknowledged ones.
+fn refuse_missing(
+    config: &BrokerConfig,
+    directory: &Path,
+    what: &str,
+    names: &[String],
+) -> Result<()> {
     if names.iter().all(|name| config.forgets_file(name)) {
         return Ok(());
     }
     let text = format!(
-        "{} lacks journal files that may hold acknowledged records; put them back, or set \
-         millrace.forgotten.files={} to start without them (their records are lost)",
+        "{} lacks {what}; put them back, or set millrace.forgotten.files={} to start without them \
+         (records that no other replica has are lost)",
         directory.display(),
         names.join(",")
     );

@@ -168,7 +168,7 @@ fn a_single_node_that_starts_a_log_from_the_bucket_delivers_only_the_new_jobs() 
     // A clean shutdown would upload the last segment.
     broker.kill();
     fs::remove_dir_all(broker.data_dir().join("jobs-0")).expect("our own files");
-    broker.restart();
+    broker.restart_with(&[("millrace.forgotten.files", "jobs-0")]);
     let jobs = batch((-1, -1), &[("key", "new"); 150]);
     let end = eventually("the log serves", || produce(at, TOPIC, (-1, 600_000), &jobs).ok());
     assert_eq!(end, 2, "the last segment was never uploaded");

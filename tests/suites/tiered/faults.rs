@@ -183,7 +183,7 @@ fn a_log_that_is_lost_during_an_outage_waits_for_the_bucket() {
     fs::remove_dir_all(broker.data_dir().join("events-0")).expect("our own folder");
     fs::rename(bucket.path(), &away).expect("our own folder");
     for _ in 0..2 {
-        broker.restart();
+        broker.restart_with(&[("millrace.forgotten.files", "events-0")]);
         eventually("the log waits for the bucket", || {
             let stored = produce(at, TOPIC, (-1, 100_000), &batch((-1, -1), &[("k", "v")]));
             assert_eq!(stored, Err(ErrorCode::NotLeaderOrFollower));

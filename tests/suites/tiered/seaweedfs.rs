@@ -136,6 +136,7 @@ fn run_faults(cluster: &mut Cluster, store: &mut Seaweed, done: &AtomicI64) {
         if [3, 17].contains(&round) {
             fs::remove_dir_all(cluster.node(leader).data_dir().join("events-0"))
                 .expect("our own folder");
+            cluster.node(leader).set("millrace.forgotten.files", "events-0");
         }
         cluster.node(leader).start();
     }

@@ -5,7 +5,8 @@
 //! the files does not matter either, and a replay that is interrupted can start again.
 //!
 //! If a journal of a cluster member is damaged, a [`LossMarker`] is stored before any file goes.
-//! Records that cannot be replayed are set aside.
+//! Records that cannot be replayed are set aside. So is a journal that returns after a startup has
+//! gone on without it, because newer records may have taken the places of its entries.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -78,6 +79,11 @@ async fn replay_all<D: Disk>(disk: &D, directory: &Path, after: Interruption) ->
     let (mut found, mut kept) = (Vec::new(), Vec::new());
     for name in journals() {
         let path = directory.join(name);
+        if names.contains(&missed_name(name)) {
+            expected.remove(name);
+            kept.push(name);
+            continue;
+        }
         let file = read(disk, &path).await?;
         let damage = Damage::find(&file, expected.remove(name), after);
         let is_whole = replay(disk, directory, &file).await.map_err(|it| failed(&path, &it))?;
@@ -86,13 +92,18 @@ async fn replay_all<D: Disk>(disk: &D, directory: &Path, after: Interruption) ->
         }
         found.extend(damage.map(|it| (path, it)));
     }
-    let missing = |manifest: Manifest| Damage { what: "is missing", is_synced: manifest.is_synced };
-    found.extend(expected.into_iter().map(|(name, it)| (directory.join(name), missing(it))));
+    let missing =
+        |manifest: &Manifest| Damage { what: "is missing", is_synced: manifest.is_synced };
+    found.extend(expected.iter().map(|(name, it)| (directory.join(name), missing(it))));
     for (path, damage) in found {
         let marker = damage.report(&path);
         if is_member && !is_planted(AnyBug::TrustDamagedJournal) {
             marker.store(disk, directory).await.map_err(|error| failed(&path, &error))?;
         }
+    }
+    for name in expected.keys() {
+        let marked = mark_missed(disk, directory, name).await;
+        marked.map_err(|error| failed(&directory.join(name), &error))?;
     }
     remove_manifests(disk, &manifests).await.map_err(|error| failed(directory, &error))?;
     for name in journals() {
@@ -104,6 +115,16 @@ async fn replay_all<D: Disk>(disk: &D, directory: &Path, after: Interruption) ->
         gone.map_err(|error| failed(&path, &error))?;
     }
     Ok(())
+}
+
+/// The empty file that says that a startup has gone on without the journal file `name`.
+fn missed_name(name: &str) -> String {
+    format!("millrace.missed.{}", name.split('.').next().unwrap_or(name))
+}
+
+async fn mark_missed<D: Disk>(disk: &D, directory: &Path, name: &str) -> io::Result<()> {
+    disk.open(&directory.join(missed_name(name)), OpenMode::Write).await?.sync().await?;
+    disk.sync_dir(directory).await
 }
 
 /// The names of the fsynced journal files that `directory` should have, but lacks.
@@ -126,7 +147,8 @@ pub async fn missing_journals<D: Disk>(disk: &D, directory: &Path) -> Result<Vec
 pub async fn missing_journaled_logs<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<String>> {
     let names = disk.list(directory).await.map_err(|error| failed(directory, &error))?;
     let mut missing = BTreeSet::new();
-    for path in names.iter().filter(|it| is_journal_name(it)).map(|it| directory.join(it)) {
+    let is_replayed = |name: &&String| is_journal_name(name) && !names.contains(&missed_name(name));
+    for path in names.iter().filter(is_replayed).map(|name| directory.join(name)) {
         let file =
             disk.read_file(&path, JOURNAL_BYTES_MAX).await.map_err(|it| failed(&path, &it))?;
         let entries = Header::decode(&file).into_iter().flat_map(|header| header.entries(&file));
@@ -157,11 +179,19 @@ async fn lacks_segment<D: Disk>(
     if names.iter().filter_map(|name| parse_name(name, LOG_SUFFIX)).any(|found| found >= base) {
         return Ok(false);
     }
-    Ok(first_offset(batches) >= Some(recorded_log_start(disk, dir).await?))
+    Ok(first_offset_if_kept(batches, recorded_log_start(disk, dir).await?).is_some())
 }
 
-fn first_offset(batches: &[u8]) -> Option<Offset> {
-    batch::Header::from_prefix(batches).map(|header| header.base_offset)
+/// The first offset of `batches`, unless all their records lie before `log_start`.
+fn first_offset_if_kept(mut batches: &[u8], log_start: Offset) -> Option<Offset> {
+    let first = batch::Header::from_prefix(batches)?.base_offset;
+    loop {
+        let header = batch::Header::from_prefix(batches)?;
+        if header.next_offset() > log_start {
+            return Some(first);
+        }
+        batches = batches.get(header.size_bytes().max(1)..)?;
+    }
 }
 
 async fn recorded_log_start<D: Disk>(disk: &D, dir: &Path) -> io::Result<Offset> {
@@ -221,7 +251,7 @@ async fn set_runs_aside<D: Disk>(
     let log_start = recorded_log_start(disk, &directory.join(name)).await?;
     let dir = directory.join(Reason::Unreplayed.directory_name(name, id));
     for run in runs {
-        let Some(first) = first_offset(&run.bytes).filter(|it| *it >= log_start) else { continue };
+        let Some(first) = first_offset_if_kept(&run.bytes, log_start) else { continue };
         disk.create_dir(&dir).await?;
         disk.write_file(&dir.join(file_name(first, LOG_SUFFIX)), &run.bytes).await?;
         disk.sync_dir(directory).await?;
