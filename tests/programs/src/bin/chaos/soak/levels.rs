@@ -1,12 +1,16 @@
 //! Samples of a node's descriptors, threads and memory, and the check that they level off.
 
-use std::{fmt, fs};
+use std::{fmt, fs, os::unix::fs::MetadataExt, path::Path};
 
+use millrace_engine::limits::OPEN_SEALED_FILES;
 use millrace_tests::{install::Outcome, kernel};
 
 /// The name of each level, and by how much it may grow.
 const LEVELS: [(&str, u64); 3] =
     [("descriptors", 24), ("threads", 4), ("KiB outside the cache", 16 << 10)];
+
+/// The sealed segments that a node's four shards may keep open for readers.
+const CACHED_FILES_MAX: usize = 4 * OPEN_SEALED_FILES;
 
 /// A node's metrics page.
 pub struct Metrics(String);
@@ -44,9 +48,14 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// Measures a running node. io_uring's workers belong to the kernel, and do not count.
+    /// Measures a running node. io_uring's workers belong to the kernel, and do not count. Sealed
+    /// segments that stay open for readers are a cache too, which must keep within its limit.
     pub fn of(pid: u32, metrics: &Metrics) -> Outcome<Self> {
-        let descriptors = fs::read_dir(format!("/proc/{pid}/fd"))?.count();
+        let links = fs::read_dir(format!("/proc/{pid}/fd"))?.flatten().map(|it| it.path());
+        let (cached, others): (Vec<_>, Vec<_>) = links.partition(|it| is_segment_for_reading(it));
+        if cached.len() > CACHED_FILES_MAX {
+            return Err(format!("{} segments are open for reading", cached.len()).into());
+        }
         let tasks = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
         let names = tasks.filter_map(|it| fs::read_to_string(it.path().join("comm")).ok());
         let threads = names.filter(|name| !name.starts_with("iou-")).count();
@@ -54,11 +63,18 @@ impl Sample {
         let buffer_bytes = metrics.sum("millrace_shard_buffer_used_bytes", "")?;
         let outside = kernel::anonymous_bytes(pid)?.saturating_sub(cache_bytes);
         Ok(Self {
-            levels: [descriptors as u64, threads as u64, outside >> 10],
+            levels: [others.len() as u64, threads as u64, outside >> 10],
             cache_bytes,
             buffer_bytes,
         })
     }
+}
+
+/// Whether a `link` in `/proc/PID/fd` is that of an existing segment that is open read-only.
+fn is_segment_for_reading(link: &Path) -> bool {
+    let is_segment = |path: &Path| path.extension().is_some_and(|it| it == "log");
+    fs::read_link(link).is_ok_and(|path| is_segment(&path))
+        && fs::symlink_metadata(link).is_ok_and(|it| it.mode() & 0o200 == 0)
 }
 
 impl fmt::Display for Sample {
