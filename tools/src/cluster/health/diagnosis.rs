@@ -133,9 +133,9 @@ impl Diagnosis {
             match survey.brokers.get(&id) {
                 None => {
                     let advice = format!(
-                        "Start it, on an empty disk if its own has died. If it runs, its log says \
-                         why it is fenced. If it is gone for good, move its replicas away and \
-                         unregister it: `millrace cluster decommission --broker {id}`."
+                        "Start it. If its disk has died, give it an empty one. If it runs, its \
+                         log says why it is fenced. If it is gone for good, move its replicas \
+                         away and unregister it: `millrace cluster decommission --broker {id}`."
                     );
                     self.add(
                         "broker_offline",
