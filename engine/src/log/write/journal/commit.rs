@@ -74,7 +74,7 @@ struct Committer<E: Env> {
 pub(super) async fn run<E: Env>(volume: Volume<E>, kind: JournalKind, options: JournalOptions) {
     let (journal, directory) = (volume.journal(kind), options.directory.display());
     let headers = [(); 2].map(|()| new_header(&volume, kind));
-    // Until the first checkpoint counts the logs, none writes zeros beside those of the journal.
+    // Until the first checkpoint has counted the logs, they reserve space and write no zeros.
     journal.share_among(1, files::file_bytes(&options));
     let (files, manifest) = match files::create(&volume, kind, &options, headers).await {
         Ok(created) => created,
