@@ -69,6 +69,7 @@ mod queue_kills;
 mod queue_tools;
 mod record_validation;
 mod released_api;
+mod replaced_coordinators;
 mod restart_with_other_shards;
 mod retention_at_scale;
 mod rolling_upgrade;

@@ -397,4 +397,9 @@ impl Refusal {
     pub fn is_to_join(&self) -> bool {
         matches!(self, Self::MemberIdRequired(_) | Self::RebalanceInProgress)
     }
+
+    /// Whether it depends on the group's state, and clients treat it as fatal for a member.
+    pub(crate) fn stops_member(&self) -> bool {
+        matches!(self, Self::NoSuchGroup | Self::FencedInstance | Self::UnreleasedInstance)
+    }
 }

@@ -23,6 +23,12 @@ pub trait GroupRequest: Send + Sync + 'static {
         now: Now,
         out: &mut Actions,
     ) -> Result<Self::Response, Refusal>;
+
+    /// Whether a member that gets this result gives up, instead of joining again.
+    #[doc(hidden)]
+    fn stops_member(_result: &Result<Self::Response, Refusal>) -> bool {
+        false
+    }
 }
 
 /// ListGroups: the groups of one coordinator, of all types.

@@ -58,6 +58,10 @@ impl GroupRequest for Heartbeat {
         let (id, joins) = (self.group.clone(), self.epoch == epoch::JOIN);
         coordinator.with_share(&id, joins, now, out, |it, context| it.heartbeat(self, context))?
     }
+
+    fn stops_member(result: &Served<Self>) -> bool {
+        result.as_ref().is_err_and(Refusal::stops_member)
+    }
 }
 
 impl GroupRequest for Describe {

@@ -19,6 +19,10 @@ impl GroupRequest for Heartbeat {
         let id = named(&self.group)?.to_owned();
         Ok(coordinator.with_new(&id, now, out, |it, context| it.streams_heartbeat(self, context)))
     }
+
+    fn stops_member(result: &Served<Self>) -> bool {
+        matches!(result, Ok(Err(HeartbeatError::Refused(refusal))) if refusal.stops_member())
+    }
 }
 
 impl GroupRequest for Describe {

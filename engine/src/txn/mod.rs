@@ -14,6 +14,7 @@ mod record;
 mod tests;
 mod transaction;
 
+pub(crate) use self::record::no_op_record;
 pub use self::{
     coordinator::{Actions, Coordinator, Markers, Statistics},
     transaction::{State, needs_fresh_id},

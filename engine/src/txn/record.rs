@@ -25,6 +25,11 @@ pub(super) fn encode(id: &str, transaction: Option<&Transaction>) -> Record {
     Record { key: key.finish(), value: transaction.map(encode_value) }
 }
 
+/// A record that changes nothing: the tombstone of the empty ID, which no producer can have.
+pub(crate) fn no_op_record() -> Record {
+    encode("", None)
+}
+
 fn encode_value(transaction: &Transaction) -> Vec<u8> {
     let mut value = Writer::flexible_of(VALUE_VERSION);
     put_producer(&mut value, transaction.producer);

@@ -16,6 +16,10 @@ pub fn print(record: &RecordView<'_>, out: &mut Vec<u8>) {
         return;
     };
     let Stored::Offset { group, topic, partition, value } = stored else { return };
+    // A coordinator confirms its leadership with a tombstone that has no topic.
+    if topic.is_empty() {
+        return;
+    }
     let place = vec![
         ("group", group.as_str().into()),
         ("topic", (&*topic).into()),

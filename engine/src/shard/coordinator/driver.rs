@@ -118,6 +118,25 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
         self.partition
     }
 
+    /// Whether another replica may lead the partition without this node's knowledge. A response
+    /// that must be current then waits for a record, which a replaced leader cannot commit.
+    pub(in crate::shard) fn may_be_replaced(&self) -> bool {
+        let image = self.shard.image();
+        let topic = image.topic_by_id(self.partition.topic);
+        let state = topic.and_then(|topic| topic.partition(self.partition.partition));
+        state.is_some_and(|state| state.replicas.len() > 1)
+    }
+
+    /// Whether the log takes appends, and has enough in-sync replicas to commit them.
+    pub(in crate::shard) fn can_commit(&self) -> bool {
+        let works = self.shard.find(self.partition).is_some_and(|it| it.log().failure().is_none());
+        works
+            && self.shard.image().topic_by_id(self.partition.topic).is_some_and(|topic| {
+                let state = topic.partition(self.partition.partition);
+                state.is_some_and(|it| it.isr.len() >= it.min_isr(topic.config.min_insync_replicas))
+            })
+    }
+
     /// Changes whenever the state is dropped. What was begun for an earlier state must stop.
     pub(in crate::shard) fn generation(&self) -> u64 {
         self.generation.get()

@@ -8,6 +8,7 @@ use crate::{
     group::{
         Actions, Coordinator, Now, Ticket, Work,
         call::{Call, GroupResponse, Outcome, Refusal},
+        record::offset_deleted,
     },
     io::Env,
     meta::Image,
@@ -21,8 +22,8 @@ use crate::{
 /// The driver of a group coordinator.
 pub(super) type GroupDriver<E> = Rc<Driver<E, Groups>>;
 
-/// Serves a `GroupRequest` whose type is erased.
-type Serve = Box<dyn FnOnce(&mut Coordinator, Now, &mut Actions) -> Outcome>;
+/// Serves a `GroupRequest` whose type is erased, and says whether the response stops its member.
+type Serve = Box<dyn FnOnce(&mut Coordinator, Now, &mut Actions) -> (Outcome, bool)>;
 
 /// What the driver passes to a group coordinator.
 pub(in crate::shard) enum Input {
@@ -92,9 +93,12 @@ impl<E: Env> Logic<E> for Groups {
             Input::Call(call) => call,
             Input::Request(serve) => {
                 let mut actions = Actions::default();
-                let outcome = serve(&mut loaded.coordinator, now, &mut actions);
+                let (outcome, stops_member) = serve(&mut loaded.coordinator, now, &mut actions);
                 assert!(actions.transactional_records.is_empty(), "a request has no producer");
                 actions.answers.push((ticket, outcome));
+                if stops_member {
+                    confirm_leadership(driver, &mut actions);
+                }
                 return decision(driver, now, actions, None);
             }
         };
@@ -108,13 +112,25 @@ impl<E: Env> Logic<E> for Groups {
             let partition = driver.shard().find(driver.partition());
             partition.is_some_and(|partition| partition.admits_offsets(producer))
         };
-        let actions = match producer.is_none_or(admits) {
+        let (reads_positions, is_of_member) = match &call {
+            Call::FetchOffsets(it) | Call::FetchStableOffsets(it) => {
+                (it.partitions.is_some(), false)
+            }
+            Call::Join(_) | Call::Sync(_) | Call::Heartbeat(_) | Call::Beat(_) => (false, true),
+            Call::CommitOffsets(_) | Call::CommitInTransaction(..) => (false, true),
+            _ => (false, false),
+        };
+        let mut actions = match producer.is_none_or(admits) {
             true => loaded.coordinator.call(now, ticket, fresh_id.to_be_bytes(), call),
             // Its transaction has ended since it was verified. The retry is verified again.
             false => {
                 Actions { answers: vec![(ticket, Err(Refusal::Unavailable))], ..Actions::default() }
             }
         };
+        let mut refusals = actions.answers.iter().filter_map(|(_, outcome)| outcome.as_ref().err());
+        if reads_positions || (is_of_member && refusals.any(Refusal::stops_member)) {
+            confirm_leadership(driver, &mut actions);
+        }
         decision(driver, now, actions, producer)
     }
 
@@ -144,6 +160,15 @@ pub(super) fn forget_topics<'a, E: Env>(
         all.records.extend(loaded.coordinator.forget_topic(topic).records);
     }
     decision(driver, now, all, None)
+}
+
+/// Makes the responses wait for a record, so that a replaced coordinator does not send them. That
+/// record deletes an offset that cannot exist. If no record can be committed, the
+/// responses leave at once, as in Kafka.
+fn confirm_leadership<E: Env>(driver: &GroupDriver<E>, actions: &mut Actions) {
+    if actions.records.is_empty() && driver.may_be_replaced() && driver.can_commit() {
+        actions.records.push(offset_deleted("", "", -1));
+    }
 }
 
 /// What the driver is to do for `actions`, whose transactional records are those of `producer`.

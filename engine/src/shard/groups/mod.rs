@@ -166,8 +166,13 @@ impl<E: Env, R: GroupRequest> Request<E> for Typed<R> {
         let (Self(partition, request), response) = (self, Rc::new(Cell::new(None)));
         let place = response.clone();
         let serve = move |coordinator: &mut Coordinator, now, out: &mut Actions| {
-            place.set(Some(request.serve(coordinator, now, out)?));
-            Ok(GroupResponse::Alive)
+            let served = request.serve(coordinator, now, out);
+            let stops_member = R::stops_member(&served);
+            let outcome = served.map(|response| {
+                place.set(Some(response));
+                GroupResponse::Alive
+            });
+            (outcome, stops_member)
         };
         let join = shard.pass_to_groups(partition, Input::Request(Box::new(serve)));
         async move { join.wait().await.pop().flatten()?.map(|_| response.take()).transpose() }

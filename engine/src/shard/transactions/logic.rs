@@ -14,7 +14,8 @@ use crate::{
     },
     txn::{
         Actions, Coordinator, Markers,
-        call::{Call, Refusal, Response},
+        call::{Call, Outcome, ProducerCall, Refusal, Response},
+        no_op_record,
     },
 };
 
@@ -83,7 +84,17 @@ impl<E: Env> Logic<E> for Transactions {
         ticket: Ticket,
         call: Call,
     ) -> Decision<E, Self> {
-        decision(driver, now, state.call(now, ticket, call))
+        let adds = matches!(call, Call::Producer(_, ProducerCall::Add(..)));
+        let mut actions = state.call(now, ticket, call);
+        // A replaced coordinator would respond for an earlier transaction, so it must fail to write.
+        let must_be_current = |outcome: &Outcome| is_final(outcome) || (adds && outcome.is_ok());
+        if actions.records.is_empty()
+            && actions.answers.iter().any(|(_, outcome)| must_be_current(outcome))
+            && driver.may_be_replaced()
+        {
+            actions.records.push(no_op_record());
+        }
+        decision(driver, now, actions)
     }
 
     fn wake_at_ms(state: &Coordinator) -> Option<u64> {
@@ -123,6 +134,15 @@ fn decision<E: Env>(
     });
     let batches = Batches::of(&records, now.wall_ms, longest_bytes, None);
     Decision { batches, answers, withdrawn: Vec::new(), then }
+}
+
+/// Whether a producer takes this response as the last word on its transaction.
+fn is_final(outcome: &Outcome) -> bool {
+    matches!(
+        outcome,
+        Ok(Response::Producer(_))
+            | Err(Refusal::UnknownProducer | Refusal::Fenced | Refusal::InvalidState)
+    )
 }
 
 /// Writes the markers of a prepared transaction, and then completes it.
