@@ -55,13 +55,18 @@ pub fn read(command: &mut Command, job: &Job, dump: &Path) -> Outcome<Vec<Read>>
     let sheet = dump.with_extension("job");
     fs::write(&sheet, job.text())?;
     let mut member = Member::start(command, &sheet, dump)?;
-    let (mut records, started) = (Vec::new(), Instant::now());
+    let (mut records, mut last_read) = (Vec::new(), Instant::now());
     while let Some(&(topic, partition, last)) = unread.first() {
         if let Some((topic, offset, record)) = member.next_record()? {
             unread.remove(&(topic, record.partition, offset));
             records.push((topic, offset, record));
-        } else if started.elapsed() > TIMEOUT {
-            return Err(format!("{}-{partition}: offset {last} not read", job.topic(topic)?).into());
+            last_read = Instant::now();
+        } else if last_read.elapsed() > TIMEOUT {
+            let (name, count) = (job.topic(topic)?, records.len());
+            return Err(format!(
+                "stalled after {count} records, before {name}-{partition} offset {last}"
+            )
+            .into());
         } else {
             member.check()?;
             thread::sleep(Duration::from_millis(20));
