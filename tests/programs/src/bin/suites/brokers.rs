@@ -280,7 +280,10 @@ fn start_cluster(terms: &Terms, make: Make, security: &[(&str, &str)]) -> Outcom
             ("advertised.listeners", &advertised),
             ("inter.broker.listener.name", inter_broker),
         ];
+        // Until its authorizer has loaded, Kafka takes votes only from super users.
+        let peers = matches!(make, Make::Kafka).then_some(&("super.users", "User:ANONYMOUS"));
         let settings = terms.settings.iter().chain(&CLUSTER_SETTINGS).chain(security).chain(&own);
+        let settings = settings.chain(peers);
         let settings = settings.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
         members.push(Member::configure(make, port, settings.collect())?);
     }
