@@ -204,7 +204,9 @@ fn canonical(definition: &Definition, text: String) -> Result<String, String> {
             (parse_time(&text, Duration::from_micros(1)), "microseconds, such as 20 or 1ms")
         }
         // Scripts that join listeners leave a comma at the end, which Kafka 3 accepts.
-        Some("listeners") => return Ok(text.trim_end().trim_end_matches(',').to_owned()),
+        Some("listeners") => {
+            return Ok(text.trim_end_matches(|it: char| it == ',' || it.is_whitespace()).to_owned());
+        }
         _ => return Ok(respelled(definition, text)),
     };
     number.map(|it| it.to_string()).ok_or_else(|| format!("Not a number of {example}"))

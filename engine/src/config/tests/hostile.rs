@@ -65,3 +65,9 @@ fn hostile_files_are_refused_in_one_line_or_mean_what_they_say() {
         true
     });
 }
+
+#[test]
+fn any_commas_and_spaces_after_the_last_listener_are_dropped() {
+    let broker = load("early.start.listeners=a,b, ,\n").expect("a valid file");
+    assert_eq!(broker.given_texts()["early.start.listeners"], "a,b");
+}
