@@ -174,6 +174,7 @@ impl<E: Env> Shard<E> {
     /// Takes a partition that has left this node off the table. Its directories are deleted if the
     /// node has seen the request, and else kept.
     pub(in crate::shard) async fn give_up(&self, topic: &Topic, partition: TopicPartition) {
+        self.inner.partitions.halt_if_closed().await;
         let leftover = Leftover::new(topic, partition);
         let image = self.image();
         let is_requested = !image.is_replicated()

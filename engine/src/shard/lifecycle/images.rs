@@ -121,6 +121,7 @@ impl<E: Env> Shard<E> {
 
     async fn apply_queued(&self) {
         loop {
+            self.inner.partitions.halt_if_closed().await;
             let next = self.inner.applied.queue.borrow_mut().pop_front();
             match next {
                 None => break,
@@ -313,6 +314,7 @@ impl<E: Env> Shard<E> {
     ) -> Result<()> {
         let name = format!("{}-{}", topic.name, partition.partition.0);
         assert_eq!(self.owner(partition), self.id(), "only its owner opens a partition");
+        self.inner.partitions.halt_if_closed().await;
         let log = self.open_log(topic, &name, at).await?;
         let (start, end) = (log.offsets().log_start(), log.offsets().log_end());
         // An empty tiered log gets its end from the bucket.
@@ -321,6 +323,7 @@ impl<E: Env> Shard<E> {
         if has_its_end && self.inner.unopened.holds(partition) && !self.is_starting() {
             self.forget_share_offsets_from(partition, end).await;
         }
+        self.inner.partitions.halt_if_closed().await;
         let index = usize::try_from(partition.partition.0).unwrap_or(usize::MAX);
         let epoch = topic.partitions.get(index).map(|state| state.leader_epoch).unwrap_or_default();
         let role = if self.inner.replicator.get().is_some() { Role::Idle } else { Role::Alone };

@@ -22,6 +22,7 @@ impl<E: Env> Shard<E> {
         topic: &Topic,
         partition: TopicPartition,
     ) -> Result<()> {
+        self.inner.partitions.halt_if_closed().await;
         let directory = self.locate(topic, partition).await;
         self.open_in_or_note(topic, partition, directory).await
     }

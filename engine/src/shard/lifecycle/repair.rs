@@ -116,7 +116,8 @@ impl<E: Env> Shard<E> {
         partition.retire();
         let (at, name) = (partition.directory(), self.name_of(id));
         drop(partition);
-        let repaired = self.repair_files(topic, id, &log, kind, keeps_records, snapshot).await;
+        let repair = self.repair_files(topic, id, &log, kind, keeps_records, snapshot);
+        let repaired = self.inner.partitions.change_log(Box::pin(repair)).await;
         let directory = match repaired {
             Ok(moved_to) => Ok(moved_to.unwrap_or(at)),
             // The old log has stopped, and its files are as a crash would leave them.

@@ -1,7 +1,7 @@
 //! The open partitions of a shard, and what they share.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     rc::{Rc, Weak},
 };
 
@@ -25,6 +25,10 @@ use crate::{
 pub(in crate::shard) struct Table<E: Env> {
     context: Rc<Context<E>>,
     open: RefCell<IdMap<TopicPartition, Rc<Partition<E>>>>,
+    /// Whether shutdown has taken the partitions.
+    is_closed: Cell<bool>,
+    /// The logs that a repair or a move is closing, so that shutdown does not close them.
+    logs_in_change: Cell<usize>,
     watches: Watches,
     stalls: Stalls,
     deleted_topics: DeletedTopics,
@@ -35,10 +39,19 @@ impl<E: Env> Table<E> {
     pub(in crate::shard) fn new(context: Rc<Context<E>>) -> Rc<Self> {
         // Batches beyond this bound are refused, so a memory limit does not lower it.
         let stalls = Stalls::new(context.pool().full_budget_bytes() / crate::limits::STALLED_SHARE);
-        let (open, watches, deleted_topics) = Default::default();
+        let (open, is_closed, logs_in_change, watches, deleted_topics) = Default::default();
         Rc::new_cyclic(|table: &Weak<Self>| {
             let remote = RemoteShared::new(context.clone(), table.clone());
-            Self { context, open, watches, stalls, deleted_topics, remote }
+            Self {
+                context,
+                open,
+                is_closed,
+                logs_in_change,
+                watches,
+                stalls,
+                deleted_topics,
+                remote,
+            }
         })
     }
 
@@ -93,7 +106,29 @@ impl<E: Env> Table<E> {
 
     /// Empties the table, and returns its partitions.
     pub(in crate::shard) fn take_all(&self) -> Vec<Rc<Partition<E>>> {
+        self.is_closed.set(true);
         self.open.take().into_values().collect()
+    }
+
+    /// Runs a `change` that closes a log by itself. Shutdown waits for it.
+    pub(in crate::shard) async fn change_log<T>(&self, change: impl Future<Output = T>) -> T {
+        self.logs_in_change.update(|count| count + 1);
+        let outcome = change.await;
+        self.logs_in_change.update(|count| count - 1);
+        outcome
+    }
+
+    pub(in crate::shard) fn has_logs_in_change(&self) -> bool {
+        self.logs_in_change.get() > 0
+    }
+
+    /// Never completes once shutdown has taken the partitions. They then look unopened while their
+    /// logs still write, and a recovery would truncate at the first unwritten batch. The next
+    /// startup does the work that is left, as after a crash.
+    pub(in crate::shard) async fn halt_if_closed(&self) {
+        if self.is_closed.get() {
+            std::future::pending::<()>().await;
+        }
     }
 }
 

@@ -20,6 +20,8 @@ use crate::{
     types::ShardId,
 };
 
+const CHANGE_POLL: Duration = Duration::from_millis(10);
+
 /// What the closing tasks of a shard share.
 struct Closing<E: Env> {
     waiting: RefCell<Vec<Rc<Partition<E>>>>,
@@ -71,7 +73,9 @@ impl<E: Env> Shard<E> {
     pub async fn close(&self) -> Result<()> {
         self.begin_stop();
         self.end_all_coordinators();
+        let deadline_ns = self.env().monotonic_ns() + CLOSE_DEADLINE_MS * 1_000_000;
         self.close_logs().await?;
+        self.wait_for_changed_logs(deadline_ns).await?;
         let close_journals = async {
             for directory in self.log_directories() {
                 directory.volume.close_journals().await;
@@ -79,6 +83,19 @@ impl<E: Env> Shard<E> {
         };
         // The next startup replays a journal that is left.
         race(close_journals, self.env().sleep(Duration::from_millis(CLOSE_DEADLINE_MS))).await;
+        Ok(())
+    }
+
+    /// A stop is clean only after the logs that a repair or a move is closing are fsynced too.
+    async fn wait_for_changed_logs(&self, deadline_ns: u64) -> Result<()> {
+        while self.inner.partitions.has_logs_in_change() {
+            if self.env().monotonic_ns() >= deadline_ns {
+                let text = "a log was still being truncated or moved because the disk is slow; \
+                            the next startup recovers it";
+                return Err(Error::new(Kind::Fatal, text));
+            }
+            self.env().sleep(CHANGE_POLL).await;
+        }
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     config::{BrokerConfig, Sources},
     io::{
-        Disk,
+        Disk, Spawn,
         fake::{FakeDisk, FakeEnv, FaultPoint, Sim},
     },
     meta::{Command, NewTopic, Record, State, TopicRef, partition_metadata},
@@ -391,6 +391,20 @@ fn the_partitions_of_each_directory_are_counted() {
     let closing = shard.clone();
     node.sim.block_on(async move { closing.close().await }).expect("closed");
     assert_eq!(counts(), [0, 0]);
+}
+
+#[test]
+fn an_image_that_arrives_during_shutdown_opens_no_log() {
+    let mut node = Node::new(1);
+    node.create("orders", ORDERS);
+    let shard = node.start();
+    assert_eq!(place(&shard, ORDERS), Some(0));
+    let closing = shard.clone();
+    node.sim.env().spawn(async move { closing.close().await.expect("closed") });
+    node.sim.hold_operations(Duration::from_millis(1));
+    // An image of the same version makes the shard look at every partition.
+    node.publish(&shard);
+    assert_eq!(place(&shard, ORDERS), None);
 }
 
 /// A start that found no descriptor to list the directories with took them for empty, without a

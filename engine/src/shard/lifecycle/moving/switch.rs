@@ -86,7 +86,7 @@ impl<E: Env> Shard<E> {
         let from = partition.directory();
         let handover = Handover { moving, partition, topic, name, from };
         let pause = handover.partition.append_pause.begin();
-        let switched = self.hand_over(&handover).await;
+        let switched = self.inner.partitions.change_log(Box::pin(self.hand_over(&handover))).await;
         drop(pause);
         handover.partition.unstall();
         let before = switched?;
