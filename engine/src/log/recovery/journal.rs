@@ -240,6 +240,25 @@ async fn set_file_aside<D: Disk>(disk: &D, directory: &Path, name: &str) -> io::
     disk.sync_dir(directory).await
 }
 
+/// Stores a [`LossMarker`] if a replica lacks its last segment. Its `durable-end` file may be too
+/// old to name that segment. A missing directory is reported by itself.
+async fn mark_lost_end<D: Disk>(
+    disk: &D,
+    directory: &Path,
+    (name, base): (&str, Offset),
+    runs: &[Run],
+) -> io::Result<()> {
+    let dir = directory.join(name);
+    let lengths = disk.file_lengths([directory.join(RUN_FILE_NAME), dir.clone()]).await;
+    let is_absent =
+        |it: &io::Result<u64>| it.as_ref().is_err_and(|it| it.kind() == io::ErrorKind::NotFound);
+    let Some(last) = runs.last().filter(|_| !lengths.iter().any(is_absent)) else { return Ok(()) };
+    if lacks_segment(disk, &dir, base, &last.bytes).await? {
+        LossMarker::Any.store(disk, directory).await?;
+    }
+    Ok(())
+}
+
 /// Keeps the batches of a segment that is missing from the partition directory `name`, unless
 /// retention has deleted them.
 async fn set_runs_aside<D: Disk>(
@@ -375,8 +394,9 @@ async fn replay<D: Disk>(disk: &D, directory: &Path, file: &[u8]) -> io::Result<
                 io::Error::new(error.kind(), text)
             })
         });
-        for (((name, _), runs), is_found) in group.iter().zip(join_all(restored).await) {
+        for (((name, base), runs), is_found) in group.iter().zip(join_all(restored).await) {
             if !is_found? {
+                mark_lost_end(disk, directory, (name, *base), runs).await?;
                 match set_runs_aside(disk, directory, (name, header.nonce), runs).await {
                     Err(error) if Error::is_out_of_resources(&error) => is_whole = false,
                     kept => kept?,

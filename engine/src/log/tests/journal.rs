@@ -8,13 +8,19 @@ use crate::{
     batch::BatchOptions,
     error::Kind,
     io::{
-        DiskFile,
+        Disk, DiskFile,
         buf::Pool,
         fake::{FakeEnv, FaultPoint, Sim},
     },
     log::{
-        AppendError, JournalOptions, Log, Settings, Volume, format::frame::Format, is_journal_name,
-        replay_journals, state::tasks::journaled::JournalKind, write::flush,
+        AppendError, JournalOptions, Log, Settings, Volume,
+        format::{
+            frame::Format,
+            loss_marker::{LossMarker, RUN_FILE_NAME},
+        },
+        is_journal_name, replay_journals,
+        state::tasks::journaled::JournalKind,
+        write::flush,
     },
     planted::{AnyBug, seeds::assert_caught},
     types::Offset,
@@ -100,6 +106,23 @@ fn a_record_that_is_only_in_the_journal_is_there_after_a_restart() {
         let (log, report) = world.open(&settings(kind));
         assert_eq!((world.read_all(&log), report.damage.len()), (expected, 0));
         assert_eq!(journals(&world), [""; 0]);
+    }
+}
+
+#[test]
+fn a_replica_is_disqualified_if_only_the_journal_knows_its_missing_segment() {
+    for is_lost in [false, true] {
+        let (world, _log) = with_journaled_record(JournalKind::Synced);
+        let sim = world.sim.kill(SEED);
+        let (disk, run) = (sim.disk(), Path::new(ROOT).join(RUN_FILE_NAME));
+        sim.block_on(async move { disk.write_file(&run, b"a member").await }).expect("written");
+        if is_lost {
+            sim.disk().lose(&file(SEGMENT));
+        }
+        replay(&sim).expect("replayed");
+        let disk = sim.disk();
+        let marker = sim.block_on(async move { LossMarker::find(&disk, Path::new(ROOT)).await });
+        assert_eq!(marker, is_lost.then_some(LossMarker::Any));
     }
 }
 
