@@ -205,7 +205,9 @@ fn canonical(definition: &Definition, text: String) -> Result<String, String> {
         }
         // Scripts that join listeners leave a comma at the end, which Kafka 3 accepts.
         Some("listeners") => {
-            return Ok(text.trim_end_matches(|it: char| it == ',' || it.is_whitespace()).to_owned());
+            return Ok(text
+                .trim_end_matches(|it: char| it == ',' || it.is_whitespace())
+                .to_owned());
         }
         _ => return Ok(respelled(definition, text)),
     };

@@ -204,10 +204,22 @@ impl World {
         self.run_at_most(1_000, |world| !world.is_replicated())?;
         if self.is_replicated() && !std::mem::replace(&mut self.has_wiped, true) {
             self.say(format_args!("wipe of node {}", at + 1));
+            self.wiped_node = Some(NodeId(i32::try_from(at + 1).expect("small")));
             self.machines[at].end(Ending::Wipe, seed);
             self.machines[at].start(&mut self.random);
         }
         Ok(())
+    }
+
+    /// Whether a partition rightly waits for an operator. With `min.insync.replicas=1`, its ISR can
+    /// shrink to the wiped node before the controller has heard of the wipe.
+    pub(super) fn awaits_wiped_disk(&self) -> bool {
+        let topics = self.image.iter().flat_map(|image| image.topics());
+        let unguarded = topics.filter(|topic| topic.config.min_insync_replicas == 1);
+        unguarded.flat_map(|topic| topic.partitions.iter()).any(|it| {
+            let is_electable = it.replicas.iter().any(|node| it.is_electable(*node));
+            !is_electable && self.wiped_node.is_some_and(|node| it.emptied[..] == [node])
+        })
     }
 
     fn administer(&mut self, at: usize) {

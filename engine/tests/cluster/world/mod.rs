@@ -55,6 +55,8 @@ pub struct World {
     bad_disk: usize,
     /// Whether the quorum has lost a member's file, or may be too small to lose one.
     has_wiped: bool,
+    /// The node whose whole disk was replaced.
+    wiped_node: Option<NodeId>,
     has_changed_voters: bool,
     /// Whether a bit may have flipped in an active segment, which the scrubber does not read.
     has_unread_damage: bool,
@@ -111,6 +113,7 @@ impl World {
             disk_speed,
             bad_disk,
             has_wiped: false,
+            wiped_node: None,
             has_changed_voters: false,
             has_unread_damage: false,
             transactions: None,
@@ -145,7 +148,12 @@ impl World {
         self.suffer(faults, FAULTY_MS)?;
         self.heal();
         self.heal_store()?;
-        self.await_acknowledgements()?;
+        match self.await_acknowledgements() {
+            Err(text) if text.starts_with(LIVENESS) && self.awaits_wiped_disk() => {
+                return Ok(0);
+            }
+            acknowledged => acknowledged?,
+        }
         self.is_loaded = false;
         let until_ms = self.now_ms + 100;
         self.await_scrub()?;
