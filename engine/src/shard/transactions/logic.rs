@@ -86,7 +86,7 @@ impl<E: Env> Logic<E> for Transactions {
     ) -> Decision<E, Self> {
         let adds = matches!(call, Call::Producer(_, ProducerCall::Add(..)));
         let mut actions = state.call(now, ticket, call);
-        // A replaced coordinator would respond for an earlier transaction, so it must fail to write.
+        // A replaced coordinator would respond for an earlier transaction, but it cannot write.
         let must_be_current = |outcome: &Outcome| is_final(outcome) || (adds && outcome.is_ok());
         if actions.records.is_empty()
             && actions.answers.iter().any(|(_, outcome)| must_be_current(outcome))
