@@ -168,6 +168,8 @@ impl Secured {
     /// kcat as the user `app`, on one partition. It outlasts lost connections.
     fn kcat_on(&self, topic: &str, partition: usize) -> Command {
         let mut kcat = Command::new("kcat");
+        // Cargo's library path has the tests' own librdkafka, which lacks TLS.
+        kcat.env_remove("LD_LIBRARY_PATH");
         kcat.args(["-E", "-t", topic, "-p", &partition.to_string()]);
         kcat.args(["-b", &self.cluster.bootstrap(), "-Xsecurity.protocol=SASL_SSL"]);
         kcat.arg(format!("-Xssl.ca.location={}", self.authority.truststore()));
