@@ -268,6 +268,11 @@ fn nodes_that_had_diverged_accept_each_other_after_both_have_followed_a_recovery
 }
 
 #[test]
+fn a_node_refuses_a_snapshot_that_contradicts_its_committed_metadata() {
+    run_two_mistakes(1_798_602_987).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
 fn a_disk_that_has_replaced_a_lost_one_is_recognized_when_it_comes_back() {
     run_two_mistakes(20_261_463).unwrap_or_else(|violation| panic!("{violation}"));
 }

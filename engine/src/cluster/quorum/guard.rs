@@ -10,7 +10,7 @@ use super::{QuorumView, store::Store};
 use crate::{
     cluster::{peers::Peers, runtime::Runtime},
     limits::VOTE_DELAY,
-    peer::control::{EntryId, EntryMark, Position, QuorumState, RaftRequest, SupportedLevel},
+    peer::control::{EntryId, EntryMark, Position, QuorumState, RaftRequest, SupportedLevel, Vote},
 };
 
 pub(super) struct Guard {
@@ -123,20 +123,30 @@ impl Guard {
                 false
             }
             RaftRequest::Append { vote, previous, ref entries, .. } => {
-                self.may_follow(vote.term, entries.iter().map(|it| it.id).chain(previous))
+                self.may_follow(vote, entries.iter().map(|it| it.id).chain(previous))
             }
             RaftRequest::Snapshot { vote, ref snapshot } => {
-                self.may_follow(vote.term, snapshot.last.into_iter())
+                self.may_follow(vote, snapshot.last.into_iter())
             }
         }
     }
 
     /// Whether a leader whose log has these entries can have all that is committed. Raft refuses a
     /// deposed leader by itself, unless this node has forgotten its vote.
-    fn may_follow(&self, term: u64, mut entries: impl Iterator<Item = EntryId>) -> bool {
-        let Some(committed) = self.last_committed() else { return true };
-        term < self.store.term()
-            || (term >= committed.term && !entries.any(|id| id.contradicts(committed)))
+    fn may_follow(&self, vote: Vote, entries: impl Iterator<Item = EntryId> + Clone) -> bool {
+        if vote.term < self.store.term() {
+            return true;
+        }
+        let contradicts = |committed| entries.clone().any(|id| id.contradicts(committed));
+        // The newest committed entry may be one of the leader's side, which says nothing about this
+        // node's own. The library would panic on such a snapshot.
+        let mut own = self.store.applied().into_iter().chain(self.checkpointed);
+        if own.any(|it| vote.term >= it.id.term && contradicts(it.id)) {
+            self.peers.positions().refuse(vote.candidate.node);
+            return false;
+        }
+        entries.clone().all(|id| id.term <= vote.term)
+            && self.last_committed().is_none_or(|it| vote.term >= it.term && !contradicts(it))
     }
 }
 
