@@ -86,7 +86,12 @@ impl<E: Env> Shard<E> {
         let from = partition.directory();
         let handover = Handover { moving, partition, topic, name, from };
         let pause = handover.partition.append_pause.begin();
-        let switched = self.inner.partitions.change_log(Box::pin(self.hand_over(&handover))).await;
+        let change = Box::pin(self.hand_over(&handover));
+        let (switched, reopened) = self.inner.partitions.change_log(change).await;
+        // Shutdown waits for the change, so the change must not open a partition, which may halt.
+        if let Err(error) = reopened {
+            self.close_for_now(&handover, &error).await;
+        }
         drop(pause);
         handover.partition.unstall();
         let before = switched?;
@@ -95,10 +100,12 @@ impl<E: Env> Shard<E> {
     }
 
     /// Takes the partition from one directory to the other while its appends are paused. Returns
-    /// the log that it had.
-    async fn hand_over(&self, handover: &Handover<'_, E>) -> Result<Rc<Log<E>>> {
+    /// the log that it had, and the outcome of reopening it.
+    async fn hand_over(&self, handover: &Handover<'_, E>) -> (Result<Rc<Log<E>>>, Result<()>) {
         let log = handover.partition.log();
-        log.quiesce().await?;
+        if let Err(error) = log.quiesce().await {
+            return (Err(error), Ok(()));
+        }
         let moved = match self.complete(handover).await {
             Ok(()) => self.decide(handover, &log).await,
             incomplete => incomplete,
@@ -106,17 +113,16 @@ impl<E: Env> Shard<E> {
         let at = match &moved {
             Ok(()) => handover.moving.to,
             // It takes no append, and its readers need no other.
-            Err(_) if handover.moving.switched.keeps_copy() => return moved.map(|()| log),
+            Err(_) if handover.moving.switched.keeps_copy() => {
+                return (moved.map(|()| log), Ok(()));
+            }
             Err(_) => handover.from,
         };
-        match self.open_log(handover.topic, &handover.name, at).await {
-            Ok(opened) => {
-                fail_if_shorter(&handover.name, &opened, &log);
-                drop(handover.partition.go_on_with(opened, at));
-            }
-            Err(error) => self.close_for_now(handover, &error).await,
-        }
-        moved.map(|()| log)
+        let reopened = self.open_log(handover.topic, &handover.name, at).await.map(|opened| {
+            fail_if_shorter(&handover.name, &opened, &log);
+            drop(handover.partition.go_on_with(opened, at));
+        });
+        (moved.map(|()| log), reopened)
     }
 
     /// Brings the copy to where the log is, and frees its place.
