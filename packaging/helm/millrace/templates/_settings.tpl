@@ -39,16 +39,21 @@
 {{- $_ := set $own "ssl.keystore.certificate.chain" "${dir:/etc/millrace/tls:tls.crt}" }}
 {{- end }}
 {{- end }}
+{{- $superUsers := append .Values.authorization.superUsers "User:millrace-probe" }}
 {{- if .Values.sasl.secretName }}
 {{- $_ := set $own "sasl.mechanism.controller.protocol" "SCRAM-SHA-512" }}
 {{- $_ := set $own "sasl.enabled.mechanisms" "SCRAM-SHA-512" }}
+{{- if not $tls.secretName }}
+{{- $_ := set $own "sasl.mechanism.inter.broker.protocol" "SCRAM-SHA-512" }}
+{{- $superUsers = append $superUsers "User:millrace-lag" }}
+{{- end }}
 {{- end }}
 {{- if .Values.authorization.enabled }}
 {{- if and (not .Values.sasl.secretName) (eq $tls.clientAuth "none") }}
 {{- fail "authorization.enabled needs sasl.secretName or tls.clientAuth, or every client is anonymous" }}
 {{- end }}
 {{- $_ := set $own "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" }}
-{{- $_ := set $own "super.users" (join ";" (append .Values.authorization.superUsers "User:millrace-probe")) }}
+{{- $_ := set $own "super.users" (join ";" $superUsers) }}
 {{- end }}
 {{- $reserved := concat (keys $own) (list "node.id" "broker.id" "process.roles" "listeners" "advertised.listeners"
   "authorizer.class.name" "super.users" "ssl.client.auth" "millrace.metrics.listener" "millrace.metrics.ssl.enable"
