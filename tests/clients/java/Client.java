@@ -22,6 +22,7 @@ import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.NewPartitions;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
@@ -287,6 +288,18 @@ public final class Client {
         }
     }
 
+    /**
+     * Makes a revocation wait for the application's thread. Without a listener, the background
+     * thread of Kafka 4.0's consumer can take a partition away in the middle of a poll, which throws.
+     */
+    private static final class IdleListener implements ConsumerRebalanceListener {
+        @Override
+        public void onPartitionsRevoked(Collection<TopicPartition> partitions) {}
+
+        @Override
+        public void onPartitionsAssigned(Collection<TopicPartition> partitions) {}
+    }
+
     /** Reads as a member of a group until told to end, and commits what it has read. */
     private void share(DataOutputStream dump, Path end) throws IOException {
         Map<String, Object> settings = new HashMap<>(Map.of(
@@ -305,7 +318,7 @@ public final class Client {
         ByteArrayDeserializer bytes = new ByteArrayDeserializer();
         try (KafkaConsumer<byte[], byte[]> consumer =
                 new KafkaConsumer<>(settings, bytes, bytes)) {
-            consumer.subscribe(topics);
+            consumer.subscribe(topics, new IdleListener());
             Set<TopicPartition> owned = Set.of();
             Map<TopicPartition, OffsetAndMetadata> next = new HashMap<>();
             while (!next.isEmpty() || !Files.exists(end)) {
