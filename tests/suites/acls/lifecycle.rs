@@ -224,6 +224,8 @@ fn every_node_has_the_acls_and_users_before_it_serves() {
     nodes.create_topic("secret", &[&[1]], &[]);
     assert_eq!(admin::users(&mut root, &[]), "[first NONE [2:4096]]");
     nodes.node(3).kill();
+    // The kernel frees the ring of a killed process, and with it the listener, a moment later.
+    eventually("the port is closed", || std::net::TcpStream::connect(listeners[2]).err());
     root.create(vec![acl(Deny, "alice", Read, Topic.named("secret"))]);
     admin::alter(&mut root, &[("first", 2)], &[("second", 1, 8192)]);
     let check = |node: &Node, sasl| {
