@@ -81,6 +81,8 @@ async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset, tail: Tail) 
         let written_end = shared.state.borrow().offsets.durable_end();
         aside.create(&file, size, end..behind.first().copied().unwrap_or(written_end)).await?;
     }
+    // The listener relies on offsets that only move forward, and a failing volume would call it.
+    drop(shared.on_advance.take());
     shared.state.borrow_mut().rewind(end);
     // Judged by the older checkpoint, the truncation would look like data loss.
     checkpoint::write_both(shared).await?;

@@ -12,7 +12,7 @@ use crate::{
         CodecError, Header, RecordError, TimestampedOffset, first_at_or_after,
         first_with_max_timestamp, record_bytes, validate,
     },
-    error::{Error, Result},
+    error::{Error, Kind, Result},
     io::{Env, buf::Chain},
     limits::{DECOMPRESSED_BATCH_CAP_BYTES, QUICK_RECORDS_BYTES, TIMESTAMP_READ_BYTES},
     log::state::Shared,
@@ -65,6 +65,16 @@ pub(crate) async fn offset_for_timestamp<E: Env>(
 /// Why nothing can be looked for: the log was deleted.
 fn deleted<E: Env>(shared: &Shared<E>) -> Option<Error> {
     shared.failure().filter(|_| shared.state.borrow().status.is_deleted())
+}
+
+/// The error for a search that has reached `offset`, if a truncation has removed that meanwhile.
+fn truncated<E: Env>(shared: &Shared<E>, offset: Offset) -> Option<Error> {
+    let state = shared.state.borrow();
+    let is_closed = !state.status.is_open() && !state.status.is_corrupt();
+    (is_closed && offset >= state.offsets.log_end()).then(|| {
+        let text = format!("{}: the log was truncated; retry the request", shared.dir.display());
+        Error::new(Kind::NotOwner, text)
+    })
 }
 
 /// The first segment that ends behind `from` and has a record late enough.
@@ -130,7 +140,7 @@ async fn search<E: Env>(
                 Err(_) if log_start_of(shared) > from => continue,
                 read => read?,
             },
-            Read::Empty | Read::OutOfRange => return Ok(None),
+            Read::Empty | Read::OutOfRange => return truncated(shared, from).map_or(Ok(None), Err),
         };
         if chain.is_empty() {
             return Ok(None);

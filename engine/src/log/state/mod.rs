@@ -231,9 +231,10 @@ impl<E: Env> Drop for Shared<E> {
 impl<E: Env> Shared<E> {
     /// What moves the chunks that leave the tail into the record cache, until the next append.
     pub(crate) fn cache_evicted<'a>(&'a self, state: &State<E>) -> impl Fn(Evicted) + use<'a, E> {
-        let log_end = state.offsets.log_end();
+        // During a truncation, the tail of the closed log still has batches beyond the log end.
+        let (log_end, is_open) = (state.offsets.log_end(), state.status.is_open());
         move |Evicted { chunk, batches, next }| {
-            let Some(cache) = self.volume.record_cache() else { return };
+            let Some(cache) = self.volume.record_cache().filter(|_| is_open) else { return };
             let run = batches.map(|(first, batches)| (first..next.unwrap_or(log_end), batches));
             cache.add_written(self.key, &chunk, run);
         }

@@ -162,3 +162,35 @@ fn compacted_records_are_not_served_from_the_cache() {
     let world = world.power_cut();
     assert_eq!(records_in(&world.read_all(&world.open(&compacted()).0)), after);
 }
+
+/// Calls `interrupt` on a log whose truncation has moved its offsets back, but has not ended.
+fn during_truncation(interrupt: impl FnOnce(&World, &Log<FakeEnv>)) {
+    let (world, _) = with_cache(Sim::new(SEED), 32 * MIB);
+    let log = write(&world, "topic-0", MIB / 2);
+    let (truncating, before) = (log.clone(), log.offsets().high_watermark());
+    log.set_on_advance(Box::new(move |offsets| assert_eq!(offsets.high_watermark(), before)));
+    world.sim.env().spawn(async move { drop(truncating.close_and_truncate(Offset(1)).await) });
+    while end(&log) > Offset(1) {
+        assert!(world.sim.run_through(1), "the truncation goes on");
+    }
+    assert!(log.failure().is_none(), "the truncation has not ended");
+    interrupt(&world, &log);
+    world.sim.settle();
+}
+
+#[test]
+fn the_tail_of_a_log_that_is_being_truncated_is_not_cached() {
+    during_truncation(|world, _| {
+        let in_use = world.pool.in_use_bytes();
+        world.volume.evict(usize::MAX);
+        assert!(world.pool.in_use_bytes() < in_use, "the tail was evicted");
+    });
+}
+
+#[test]
+fn a_volume_that_fails_during_a_truncation_reports_no_lower_high_watermark() {
+    during_truncation(|world, log| {
+        world.volume.fail("an fsync has failed");
+        assert!(log.failure().is_some());
+    });
+}
