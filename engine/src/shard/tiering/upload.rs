@@ -382,6 +382,10 @@ impl<'a, E: Env> Upload<'a, E> {
         producers: ProducerSnapshot,
     ) -> Result<EndState> {
         assert!(last.base < last.end, "a range has an offset");
+        // A log that was moved or truncated has forgotten its producers.
+        if self.log.failure().is_some_and(|error| error.kind() == Kind::NotOwner) {
+            return Err(Error::new(Kind::Retry, "its log was moved or truncated"));
+        }
         let is_known = |producer| self.log.producer(producer).is_some();
         let (state, end) =
             (before.advanced(producers, last.end, &self.aborted, is_known), last.end);
