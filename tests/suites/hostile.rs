@@ -452,7 +452,7 @@ fn answers_that_nobody_takes_give_way() {
     const DEAF: usize = 12;
     let options = Options::default().with("millrace.buffer.bytes", &BUDGET_BYTES.to_string());
     let broker = Broker::start(options.with_shards(1));
-    let mut link = write_records(&broker, 8);
+    let mut link = write_records(&broker, 10);
     let frame = wire::request(1, 4, 1, &fetch_of_records());
     let ask = |_| {
         let mut stream = TcpStream::connect(broker.address()).expect("it accepts");
@@ -467,7 +467,8 @@ fn answers_that_nobody_takes_give_way() {
         slow.send(ApiKey::Fetch, 4, &fetch_of_records()).expect("sent");
     }
     let begun = Instant::now();
-    // An answer holds 7 MiB and a quarter of the budget is 8: at most one of the deaf stays.
+    // A response has 8.6 MiB, of which the kernel takes about 4. A quarter of the budget is 8 MiB,
+    // so at most one of the clients that do not read stays.
     while connections(&broker) > 3 {
         assert!(begun.elapsed() < TIMEOUT, "{} are open", connections(&broker));
         if speed::is_checked() {

@@ -58,7 +58,10 @@ fn check_console(listener: &Listener, batch: usize) {
 #[test]
 fn the_metrics_and_the_console_show_uploads_downloads_and_an_outage() {
     let (folder, jmx) = (fresh_folder("tier"), ("millrace.metrics.jmx.names", "true"));
-    let (broker, listener) = start_broker(&[(TIER_URL, &bucket_url(&folder)), RECORDS, jmx]);
+    // A segment that is uploaded before it is sealed stays on disk until the next check.
+    let checks = ("log.retention.check.interval.ms", "200");
+    let (broker, listener) =
+        start_broker(&[(TIER_URL, &bucket_url(&folder)), RECORDS, jmx, checks]);
     let mut client = Connection::open(broker.address()).expect("it listens");
     client.create_topic_with("t", 2, &TIERED).expect("created");
     client.create_topic("untiered", 1).expect("created");
