@@ -54,6 +54,9 @@ fn figures(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
 
 fn advised(all: &[Series<'_>], blocks: &mut Vec<String>) {
     let winners = advice::winners(all);
+    if winners.is_empty() {
+        return blocks.push("No recommendation: the run has confirmed no settings.".to_owned());
+    }
     for own in winners.chunk_by(|one, next| one.best.target == next.best.target) {
         let [before, settings, after] = own[0].claim().map(|it| plain(&it));
         blocks.push(format!("{before}**{settings}**{after}"));
