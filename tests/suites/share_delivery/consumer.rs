@@ -62,6 +62,12 @@ impl Consumer {
         consumer
     }
 
+    /// Waits for responses beyond the bound on their time, as one that times out takes 15 s.
+    pub(super) fn wait_patiently(&self) {
+        let timeout = Some(millrace_tests::speed::TIMEOUT);
+        self.connection.stream().set_read_timeout(timeout).expect("a positive timeout");
+    }
+
     pub(super) fn topic_id(&self) -> Uuid {
         self.request.topics[0].topic_id
     }
