@@ -26,7 +26,10 @@ pub trait GroupRequest: Send + Sync + 'static {
 
     /// Whether a member that gets this result gives up, instead of joining again.
     #[doc(hidden)]
-    fn stops_member(_result: &Result<Self::Response, Refusal>) -> bool {
+    fn stops_member(_result: &Result<Self::Response, Refusal>) -> bool
+    where
+        Self: Sized,
+    {
         false
     }
 }
