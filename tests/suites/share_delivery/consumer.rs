@@ -62,7 +62,7 @@ impl Consumer {
         consumer
     }
 
-    /// Waits for responses beyond the bound on their time, as one that times out takes 15 s.
+    /// Raises the read timeout, because the broker takes 15 s to time a request out.
     pub(super) fn wait_patiently(&self) {
         let timeout = Some(millrace_tests::speed::TIMEOUT);
         self.connection.stream().set_read_timeout(timeout).expect("a positive timeout");

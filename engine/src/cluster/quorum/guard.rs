@@ -138,8 +138,8 @@ impl Guard {
             return true;
         }
         let contradicts = |committed| entries.clone().any(|id| id.contradicts(committed));
-        // The newest committed entry may be one of the leader's side, which says nothing about this
-        // node's own. The library would panic on such a snapshot.
+        // After a divergence, the newest committed entry may come from the leader's side. So this
+        // also checks the node's own, because the library panics if a snapshot contradicts that.
         let mut own = self.store.applied().into_iter().chain(self.checkpointed);
         if own.any(|it| vote.term >= it.id.term && contradicts(it.id)) {
             self.peers.positions().refuse(vote.candidate.node);
