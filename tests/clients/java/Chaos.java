@@ -124,7 +124,10 @@ public class Chaos {
         try {
             Map<TopicPartition, OffsetAndMetadata> offsets = new HashMap<>();
             for (var partition : consumer.assignment()) {
-                offsets.put(partition, new OffsetAndMetadata(consumer.position(partition)));
+                // A partition that is revoked before it has a position never gets one, and only a
+                // poll removes it from the assignment. Without a limit, this would wait a minute.
+                long position = consumer.position(partition, Duration.ofSeconds(1));
+                offsets.put(partition, new OffsetAndMetadata(position));
             }
             consumer.commitSync(offsets);
             offsets.forEach((at, next) -> print("committed", at.partition(), next.offset(), group));
