@@ -98,7 +98,7 @@ impl Node {
         let state = State::replicated(config, &cluster_id, node);
         let metadata = Rc::new(Metadata::new(runtime.clone(), state, publish));
         let (dirs, boot_id) = (&shared.options().config.log_dirs, shared.options().boot_id);
-        let runs = Runs::read(disk.clone(), dirs, boot_id).await?;
+        let runs = Runs::read(disk.clone(), dirs, node, boot_id).await?;
         let has_topics = converted.iter().any(|it| matches!(it, MetaRecord::TopicCreated { .. }));
         shared.set_history(runs, has_topics);
         runtime.spawn(watchdog::watch_space(shared.clone(), disk.clone(), dirs.clone()));

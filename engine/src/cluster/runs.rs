@@ -7,6 +7,8 @@
 //! A run takes the next multiple of [`RUN_NUMBER_STEP`]. While a partition waits for a log that
 //! this node has lost, a run on other disks than the awaited ones only adds one. The awaited disks
 //! are therefore those with the last multiple, however often the node has started without them.
+//!
+//! Nodes that have started equally often have the same number, so the file also names its node.
 
 use std::{cell::Cell, io, path::PathBuf};
 
@@ -21,11 +23,12 @@ use crate::{
     log::{LossMarker, RUN_FILE_NAME},
     peer::{control::Run, frame},
     shard::{History, Loss},
+    types::NodeId,
 };
 
 const MAGIC: &[u8] = b"MRRUNREC";
 
-/// What a corrupt file counts as: a copy from before the first run.
+/// What a corrupt file or another node's file counts as: a copy from before the first run.
 const UNKNOWN: Run = Run { number: 0, boot_id: 0, has_stopped_cleanly: false };
 
 type Write = Box<dyn Fn(Vec<u8>) -> LocalFuture<'static, Result<()>>>;
@@ -33,7 +36,10 @@ type Write = Box<dyn Fn(Vec<u8>) -> LocalFuture<'static, Result<()>>>;
 pub(super) struct Runs {
     /// What the directories had at the start. A new directory has nothing.
     found: Vec<Run>,
+    /// Whether a directory had another node's file.
+    has_foreign: bool,
     directories: usize,
+    node: NodeId,
     boot_id: u64,
     /// The registered number that this run has replaced.
     previous: Cell<Option<u64>>,
@@ -43,13 +49,23 @@ pub(super) struct Runs {
 }
 
 impl Runs {
-    pub(super) async fn read<D: Disk>(disk: D, dirs: &[PathBuf], boot_id: u64) -> Result<Self> {
+    pub(super) async fn read<D: Disk>(
+        disk: D,
+        dirs: &[PathBuf],
+        node: NodeId,
+        boot_id: u64,
+    ) -> Result<Self> {
         let paths: Vec<_> = dirs.iter().map(|dir| dir.join(RUN_FILE_NAME)).collect();
         let failed = |path: &PathBuf, error| Error::from_io(&path.display().to_string(), &error);
-        let mut found = Vec::new();
+        let (mut found, mut has_foreign) = (Vec::new(), false);
         for path in &paths {
             match disk.read_file(path, IDENTITY_FILE_CAP_BYTES).await {
-                Ok(bytes) => found.push(decode(&bytes).unwrap_or(UNKNOWN)),
+                Ok(bytes) => {
+                    let (run, owner) = decode(&bytes).unwrap_or((UNKNOWN, None));
+                    let is_foreign = owner.is_some_and(|owner| owner != node);
+                    has_foreign |= is_foreign;
+                    found.push(if is_foreign { UNKNOWN } else { run });
+                }
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(failed(path, error)),
             }
@@ -66,7 +82,16 @@ impl Runs {
             })
         });
         let (previous, number) = (Cell::new(None), Cell::new(None));
-        Ok(Self { found, directories: dirs.len(), boot_id, previous, number, write })
+        Ok(Self {
+            found,
+            has_foreign,
+            directories: dirs.len(),
+            node,
+            boot_id,
+            previous,
+            number,
+            write,
+        })
     }
 
     /// Whether these directories have been online in a cluster.
@@ -77,7 +102,7 @@ impl Runs {
     /// What follows for the logs if the controller knows the run with the number `registered`.
     pub(super) fn history(&self, registered: u64) -> History {
         let lost_cache = |run: &Run| run.boot_id != self.boot_id && !run.has_stopped_cleanly;
-        let loss = if self.found.iter().any(|run| run.number < registered) {
+        let loss = if self.has_foreign || self.found.iter().any(|run| run.number < registered) {
             Loss::Any
         } else if self.found.iter().any(lost_cache) || (registered > 0 && self.found.is_empty()) {
             Loss::Unflushed
@@ -92,7 +117,10 @@ impl Runs {
     pub(super) fn is_old_copy(&self, registered: u64) -> bool {
         let awaited = self.previous.get().unwrap_or(registered) / RUN_NUMBER_STEP * RUN_NUMBER_STEP;
         let oldest = self.found.iter().filter(|run| run.number > 0).map(|run| run.number).min();
-        oldest.is_some_and(|it| it < awaited || (it > RUN_NUMBER_STEP && it % RUN_NUMBER_STEP != 0))
+        self.has_foreign
+            || oldest.is_some_and(|it| {
+                it < awaited || (it > RUN_NUMBER_STEP && it % RUN_NUMBER_STEP != 0)
+            })
     }
 
     pub(super) fn number(&self) -> Option<u64> {
@@ -130,15 +158,18 @@ impl Runs {
 
     async fn store(&self, number: u64, has_stopped_cleanly: bool) -> Result<()> {
         let run = Run { number, boot_id: self.boot_id, has_stopped_cleanly };
-        (self.write)([MAGIC, &frame::encode(&run, &Chain::new()).to_vec()].concat()).await?;
+        let owner = Chain::from(Slice::copy_of(&self.node.0.to_le_bytes()));
+        (self.write)([MAGIC, &frame::encode(&run, &owner).to_vec()].concat()).await?;
         self.number.set(Some(number));
         Ok(())
     }
 }
 
-fn decode(bytes: &[u8]) -> Option<Run> {
+/// Releases before 0.4.0 name no node.
+fn decode(bytes: &[u8]) -> Option<(Run, Option<NodeId>)> {
     let frame = Chain::from(Slice::copy_of(bytes.strip_prefix(MAGIC)?));
-    Some(frame::decode(&frame).ok()?.0)
+    let (run, owner) = frame::decode(&frame).ok()?;
+    Some((run, owner.to_vec().first_chunk().copied().map(i32::from_le_bytes).map(NodeId)))
 }
 
 #[cfg(test)]
@@ -153,8 +184,9 @@ mod tests {
         sim.block_on(async move {
             let dirs = [PathBuf::from("/data")];
             disk.create_dir(&dirs[0]).await.expect("made");
-            let start =
-                async |boot_id| Runs::read(disk.clone(), &dirs, boot_id).await.expect("read");
+            let start = async |boot_id| {
+                Runs::read(disk.clone(), &dirs, NodeId(1), boot_id).await.expect("read")
+            };
             let first = start(1).await;
             assert_eq!(first.history(7).loss, Loss::Unflushed, "a lost file hides a reboot");
             assert_eq!(first.history(0).loss, Loss::None, "a new node has nothing to distrust");
@@ -164,6 +196,39 @@ mod tests {
             assert_eq!(start(2).await.history(8).loss, Loss::Unflushed);
             first.end().await.expect("stored");
             assert_eq!(start(2).await.history(8).loss, Loss::None);
+        });
+    }
+
+    #[test]
+    fn another_nodes_directory_is_an_old_copy_whatever_its_number() {
+        let sim = Sim::new(0);
+        let disk = sim.disk();
+        sim.block_on(async move {
+            let dirs = [PathBuf::from("/own"), PathBuf::from("/clone")];
+            let start = async |dirs, node| {
+                Runs::read(disk.clone(), dirs, NodeId(node), 1).await.expect("read")
+            };
+            let (own, clone) = dirs.split_at(1);
+            disk.create_dir(&own[0]).await.expect("made");
+            disk.create_dir(&clone[0]).await.expect("made");
+            start(own, 1).await.begin(0, false).await.expect("stored");
+            let registered = RUN_NUMBER_STEP;
+            for _equal_and_then_higher in 0..2 {
+                start(clone, 2).await.begin(0, false).await.expect("stored");
+                for runs in [start(clone, 1).await, start(&dirs, 1).await] {
+                    assert_eq!(runs.history(registered).loss, Loss::Any);
+                    assert_eq!(runs.history(0).loss, Loss::Any, "`recover-quorum` resets the runs");
+                    assert!(runs.is_old_copy(registered));
+                }
+            }
+            start(clone, 1).await.begin(registered, true).await.expect("stored");
+            assert!(start(clone, 1).await.is_old_copy(registered + 1), "it stays one");
+            assert!(!start(own, 1).await.is_old_copy(registered + 1), "its own disk is awaited");
+
+            let run = Run { number: 7, boot_id: 1, has_stopped_cleanly: true };
+            let released = [MAGIC, &frame::encode(&run, &Chain::new()).to_vec()].concat();
+            disk.write_file(&own[0].join(RUN_FILE_NAME), &released).await.expect("written");
+            assert_eq!(start(own, 1).await.history(7).loss, Loss::None, "it names no node");
         });
     }
 
@@ -186,7 +251,7 @@ mod tests {
             ] {
                 let dirs = [PathBuf::from(volume)];
                 let _may_exist = disk.create_dir(&dirs[0]).await;
-                let runs = Runs::read(disk.clone(), &dirs, 1).await.expect("read");
+                let runs = Runs::read(disk.clone(), &dirs, NodeId(1), 1).await.expect("read");
                 assert_eq!(runs.is_old_copy(registered), is_old_copy, "{volume} {registered}");
                 runs.begin(registered, is_awaited).await.expect("stored");
                 registered = runs.number().expect("a number");

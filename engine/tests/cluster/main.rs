@@ -278,6 +278,11 @@ fn a_disk_that_has_replaced_a_lost_one_is_recognized_when_it_comes_back() {
 }
 
 #[test]
+fn a_clone_of_a_node_that_has_started_equally_often_is_not_elected() {
+    run_two_mistakes(1_798_642_103).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
 fn each_bug_that_turns_an_operators_mistake_into_a_loss_is_caught() {
     let bugs = [
         (AnyBug::ElectWithoutComparingLogs, Mistake::KeepFollowersLog, NOT_SERVED),

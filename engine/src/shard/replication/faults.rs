@@ -84,8 +84,9 @@ impl<E: Env> Shard<E> {
         let is_old_copy = loss == Loss::Any;
         if is_old_copy && self.id().0 == 0 {
             crate::notice!(
-                "millrace: log.dirs are from an earlier run, so their replicas lead only after \
-                 they have caught up, or if no other replica has more committed records"
+                "millrace: log.dirs are from an earlier run or another node, so their replicas \
+                 lead only after they have caught up, or if no other replica has more committed \
+                 records"
             );
         }
         let ending = if loss == Loss::None { Interruption::Kill } else { Interruption::PowerCut };

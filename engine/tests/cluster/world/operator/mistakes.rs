@@ -64,6 +64,7 @@ impl World {
             }
             Mistake::OldBackup => self.restore_one(replica)?,
             Mistake::ClonedDisk => {
+                self.say(format_args!("the disk of node {} is cloned", all[0] + 1));
                 let clone = self.machines[all[0]].volume().without_identity();
                 self.replace_in_outage(all[1], &clone)?;
             }
