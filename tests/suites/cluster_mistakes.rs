@@ -237,6 +237,61 @@ fn an_old_copy_is_not_elected_over_a_replica_that_crashed() {
 }
 
 #[test]
+fn a_snapshot_of_the_last_run_is_not_elected_over_a_replica_that_crashed() {
+    let mut cluster = cluster_of(3, &[("auto.leader.rebalance.enable", "false")]);
+    let topics = [("same-epoch", [2, 3]), ("later-epoch", [3, 2]), ("empty", [2, 3])];
+    topics.iter().for_each(|(name, replicas)| cluster.create_topic(name, &[replicas], &[]));
+    topics[..2].iter().for_each(|(name, _)| write(&mut cluster, name, &["one"]));
+    cluster.wait_for_directory("empty-0", 2);
+    snapshot(cluster.node(2));
+    cluster.node(3).kill();
+    cluster.wait_for_isr("later-epoch", &[2]);
+    cluster.node(3).start();
+    topics.iter().for_each(|(name, _)| _ = cluster.wait_for_isr(name, &[2, 3]));
+    write(&mut cluster, "empty", &["one"]);
+    topics.iter().for_each(|(name, _)| write(&mut cluster, name, &["two"]));
+    // The kill sets the follower's high watermarks back.
+    cluster.node(3).kill();
+    topics.iter().for_each(|(name, _)| _ = cluster.wait_for_isr(name, &[2]));
+    stop(&mut cluster, &[2]);
+    mount(cluster.node(2));
+    [3, 2].into_iter().for_each(|id| cluster.node(id).start());
+    cluster.wait_for_brokers();
+    let values = topics.map(|(name, _)| {
+        let _needed_if_a_high_watermark_was_stored = cluster.elect(Election::Unclean, name);
+        cluster.wait_for_isr(name, &[2, 3]);
+        cluster.values(name)
+    });
+    assert_eq!(values, [["one", "two"]; 3]);
+}
+
+#[test]
+fn a_clone_of_another_node_is_not_taken_for_the_volume_that_a_partition_waits_for() {
+    let mut cluster = cluster_of(3, &[]);
+    cluster.create_topic("cloned", &[&[2, 3]], &[]);
+    write(&mut cluster, "cloned", &["one"]);
+    stop(&mut cluster, &[3]);
+    write(&mut cluster, "cloned", &["two"]);
+    stop(&mut cluster, &[2]);
+    unmount(cluster.node(2));
+    let [from, to] = [3, 2].map(|id| cluster.node(id).data_dir().to_owned());
+    copy(&from, &to);
+    // The operator removes the files for which the node would refuse the disk.
+    fs::remove_file(to.join("millrace.meta")).expect("our own file");
+    fs::remove_dir_all(to.join("__cluster_metadata")).expect("our own folder");
+    cluster.node(3).start();
+    for _ in 0..2 {
+        cluster.node(2).start();
+        assert_no_leader(&mut cluster, "cloned");
+        stop(&mut cluster, &[2]);
+    }
+    mount(cluster.node(2));
+    cluster.node(2).start();
+    cluster.wait_for_isr("cloned", &[2, 3]);
+    assert_eq!(cluster.values("cloned"), ["one", "two"]);
+}
+
+#[test]
 fn a_partition_list_from_before_a_downgrade_hides_no_missing_directory() {
     let mut cluster = cluster_of(2, &[]);
     let list = cluster.node(2).data_dir().join("millrace.partitions");

@@ -145,7 +145,8 @@ impl Elections {
                 let Some(mut state) = stored.cloned() else { continue };
                 let id = TopicPartition { topic: topic.id, partition };
                 let logs = &self.known_logs(id, &state, &reporters);
-                Election { topic, alive: &alive, logs, allows_unclean: true }.hold(&mut state);
+                Election { image, topic, alive: &alive, logs, allows_unclean: true }
+                    .hold(&mut state);
                 planned.leader = Some(state.leader).filter(|leader| *leader != NO_LEADER)?;
                 (planned.isr, planned.eligible) = (state.isr, state.eligible);
                 (planned.emptied, planned.unclean_epoch) = (state.emptied, state.unclean_epoch);
@@ -166,11 +167,16 @@ fn replica_log(reported: ReportedLog) -> ReplicaLog {
     match reported {
         ReportedLog::Unusable => ReplicaLog::Unusable,
         ReportedLog::Missing => ReplicaLog::Missing,
-        ReportedLog::Present { last_epoch, end, committed } => ReplicaLog::Present {
-            last_epoch: last_epoch.map(LeaderEpoch),
-            end: Offset(end),
-            committed: Offset(committed),
-        },
+        ReportedLog::Present { last_epoch, start, end, committed, earlier_epochs } => {
+            ReplicaLog::Present {
+                last_epoch: last_epoch.map(LeaderEpoch),
+                start: Offset(start),
+                end: Offset(end),
+                committed: Offset(committed),
+                earlier_epochs: earlier_epochs
+                    .map(|it| it.map(|(epoch, end)| (LeaderEpoch(epoch), Offset(end)))),
+            }
+        }
     }
 }
 
@@ -189,6 +195,16 @@ pub(super) fn log_losses(before: &Image, after: &Image) {
                 crate::notice!(
                     "millrace: broker {leader} has a log of {name}-{index} again and leads it, \
                      because no other replica has more committed records"
+                );
+            } else if old.leader == NO_LEADER
+                && new.leader != NO_LEADER
+                && !old.is_electable(new.leader)
+            {
+                crate::notice!(
+                    "millrace: broker {leader} leads {name}-{index} although it was not in sync, \
+                     because its log extends that of the last in-sync replica; that is normal \
+                     after crashes, but if a broker was restored from a snapshot, its later \
+                     records may be lost"
                 );
             } else if let Some(NodeId(last)) = new.emptied.last()
                 && is_stranded(new)

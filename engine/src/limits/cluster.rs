@@ -176,6 +176,10 @@ pub(crate) const RETENTION_CHECKS_AFTER_FULL: u32 = 120;
 /// How often a replica of a partition without a leader repeats the report of its log.
 pub(crate) const LOG_REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
+/// How many leader epochs before its last one such a report describes. The stored high watermark
+/// lags by seconds, so it normally covers the older ones. This number is part of the peer protocol.
+pub(crate) const LOG_REPORT_EPOCHS: usize = 3;
+
 /// How long an election waits after a replica's report for other brokers that are starting.
 pub(crate) const LOG_REPORT_WAIT: Duration = Duration::from_secs(5);
 

@@ -297,7 +297,14 @@ pub(crate) struct LogReport {
 pub(crate) enum ReportedLog {
     Unusable,
     Missing,
-    Present { last_epoch: Option<i32>, end: i64, committed: i64 },
+    Present {
+        last_epoch: Option<i32>,
+        start: i64,
+        end: i64,
+        committed: i64,
+        /// The leader epochs with records before the last one, each with its end offset.
+        earlier_epochs: [Option<(i32, i64)>; crate::limits::LOG_REPORT_EPOCHS],
+    },
 }
 
 /// What a shard asks of the controller about one partition.

@@ -228,7 +228,12 @@ impl Image {
     /// The mirror of a topic. `None` if the topic was never mirrored and is not fenced.
     #[must_use]
     pub fn mirror(&self, topic: TopicId) -> Option<&Mirror> {
-        self.mirrors.get(&topic).map(|mirror| &**mirror)
+        self.mirrors.get(&topic).map(|mirror| &**mirror).filter(|it| **it != Mirror::ORDINARY)
+    }
+
+    /// Whether a topic has ever been mirrored or fenced.
+    pub(in crate::meta) fn has_mirror_record(&self, topic: TopicId) -> bool {
+        self.mirrors.get(&topic).is_some()
     }
 
     /// Who may write to a topic. An ordinary topic is open.
@@ -239,15 +244,17 @@ impl Image {
 
     /// All topics that have a mirror, by ID.
     pub fn mirrors(&self) -> impl Iterator<Item = (&Arc<Topic>, &Mirror)> {
+        self.mirror_records().filter(|(_, mirror)| **mirror != Mirror::ORDINARY)
+    }
+
+    /// The same, and the ordinary topics whose fence was lifted.
+    fn mirror_records(&self) -> impl Iterator<Item = (&Arc<Topic>, &Mirror)> {
         self.mirrors.iter().filter_map(|(id, mirror)| Some((self.by_id.get(id)?, &**mirror)))
     }
 
     pub(super) fn set_mirror(&mut self, topic: TopicId, mirror: Mirror) {
         assert!(self.by_id.get(&topic).is_some(), "a mirror belongs to a topic");
-        match mirror == Mirror::ORDINARY {
-            true => drop(self.mirrors.remove(&topic)),
-            false => self.mirrors.insert(topic, Arc::new(mirror)),
-        }
+        self.mirrors.insert(topic, Arc::new(mirror));
     }
 
     /// The data directories that the node has had and has not given up.

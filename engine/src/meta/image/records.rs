@@ -67,7 +67,7 @@ impl Image {
                 settings: it.settings().clone(),
             }
         }));
-        records.extend(self.mirrors().map(|(topic, mirror)| MetaRecord::MirrorChanged {
+        records.extend(self.mirror_records().map(|(topic, mirror)| MetaRecord::MirrorChanged {
             id: topic.id,
             mirror: mirror.clone(),
         }));

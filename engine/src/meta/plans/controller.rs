@@ -309,7 +309,8 @@ impl<'a> Decisions<'a> {
         }
         if !state.isr.contains(&state.leader) {
             let allows_unclean = topic.config.unclean_leader_election_enable;
-            Election { topic, alive, logs: &logs(state), allows_unclean }.hold(state);
+            Election { image: self.image, topic, alive, logs: &logs(state), allows_unclean }
+                .hold(state);
         }
         if self.node_states().is_drained(state.leader) {
             let successor = state.replicas.iter().copied().find(|it| may_take_over(state, it));

@@ -6,8 +6,9 @@
 use std::cmp::Reverse;
 
 use crate::{
+    limits::LOG_REPORT_EPOCHS,
     meta::{
-        image::Topic,
+        image::{Image, Topic},
         records::partition::{NO_LEADER, PartitionState, Replicas},
     },
     planted::{AnyBug, is_planted},
@@ -21,8 +22,36 @@ pub(crate) enum ReplicaLog {
     Unusable,
     /// The partition's directory is not on the disk.
     Missing,
-    /// `committed` is a lower bound of the high watermark.
-    Present { last_epoch: Option<LeaderEpoch>, end: Offset, committed: Offset },
+    Present {
+        last_epoch: Option<LeaderEpoch>,
+        start: Offset,
+        end: Offset,
+        /// A lower bound of the high watermark.
+        committed: Offset,
+        /// The leader epochs with records before the last one, each with its end offset.
+        earlier_epochs: [Option<(LeaderEpoch, Offset)>; LOG_REPORT_EPOCHS],
+    },
+}
+
+impl ReplicaLog {
+    /// Whether this log goes on where `other` ends, and brings back no record that `other` has
+    /// deleted.
+    fn extends(self, other: Self) -> bool {
+        let (
+            Self::Present { last_epoch, start, end, committed, earlier_epochs },
+            Self::Present { last_epoch: other_epoch, start: other_start, end: other_end, .. },
+        ) = (self, other)
+        else {
+            return false;
+        };
+        let shares_its_end = last_epoch == other_epoch
+            || committed >= other_end
+            || earlier_epochs
+                .iter()
+                .flatten()
+                .any(|it| Some(it.0) == other_epoch && it.1 >= other_end);
+        shares_its_end && last_epoch >= other_epoch && end > other_end && start >= other_start
+    }
 }
 
 /// What the controller knows about the logs of one partition in its current leader epoch.
@@ -54,6 +83,7 @@ enum Rank {
 
 /// The inputs of one election.
 pub(crate) struct Election<'a> {
+    pub(crate) image: &'a Image,
     pub(crate) topic: &'a Topic,
     /// The brokers that can lead now.
     pub(crate) alive: &'a [NodeId],
@@ -82,7 +112,8 @@ impl Election<'_> {
             state.eligible.contains(&node)
                 || returned.is_some_and(|it| it == node || self.ends_alike(state, it, node))
         };
-        let clean = self.best(state, &self.logs.awaited, is_clean);
+        let complete = self.best(state, &self.logs.awaited, is_clean);
+        let clean = complete.map(|node| self.best_extension(state, node).unwrap_or(node));
         let is_forced = is_planted(AnyBug::ElectWhenAllAreEmpty)
             && state.replicas.iter().all(|node| state.emptied.contains(node));
         let responding = &self.logs.responding;
@@ -122,6 +153,21 @@ impl Election<'_> {
         let runs = |node: &NodeId| self.alive.contains(node) || awaited.contains(node);
         let candidates = state.replicas.iter().copied().filter(|it| runs(it) && is_candidate(*it));
         candidates.min_by_key(|node| Reverse((self.rank(state, *node), self.alive.contains(node))))
+    }
+
+    /// The running replica with the best log that extends that of `node`. It has every committed
+    /// record of that log. Its further records are either uncommitted, and harmless, or `node` runs
+    /// on a snapshot and has lost them. A crash sets the high watermarks back, so they cannot tell.
+    fn best_extension(&self, state: &PartitionState, node: NodeId) -> Option<NodeId> {
+        // A seal or a fence declares the ISR's log end final without writing a record, so an
+        // uncommitted tail must not come back.
+        let log = self.log_of(node).filter(|_| !self.image.has_mirror_record(self.topic.id))?;
+        self.best(state, &self.logs.awaited, |other| {
+            !state.emptied.contains(&other)
+                && !self.logs.old_copies.contains(&other)
+                && self.last_epoch(state, other).is_some()
+                && self.log_of(other).is_some_and(|it| it.extends(log))
+        })
     }
 
     fn rank(&self, state: &PartitionState, node: NodeId) -> Rank {

@@ -83,7 +83,8 @@ impl State {
                 let mut after = state.clone();
                 // The controller knows the logs, and corrects this choice before it commits it.
                 let (alive, logs) = (&self.image().unfenced_brokers(), &KnownLogs::default());
-                Election { topic, alive, logs, allows_unclean: true }.hold(&mut after);
+                Election { image: self.image(), topic, alive, logs, allows_unclean: true }
+                    .hold(&mut after);
                 let is_elected = after.leader != NO_LEADER;
                 is_elected.then_some(after).ok_or(PartitionRefusal::NoReplicaAvailable)
             }

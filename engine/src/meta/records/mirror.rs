@@ -17,7 +17,7 @@ const ENDS: &str = "@ends";
 const ENDS_PER_FIELD: usize = 1_000;
 
 impl Mirror {
-    /// A topic that is neither mirrored nor fenced. The image has no entry for such a topic.
+    /// A topic that is neither mirrored nor fenced. It has a record only if it was fenced once.
     pub(in crate::meta) const ORDINARY: Self = Self::new(MirrorState::Open, None, LeaderEpoch(0));
 
     /// Whether `fields` are those of a mirror record, and not a topic's settings.

@@ -8,7 +8,7 @@ use crate::{
         MetaCommand, MetaRecord, Planner, Refusal, State,
         replicated::{decode_records, encode_records},
     },
-    types::{LeaderEpoch, MirrorChange, MirrorSource, NodeId, Offset, TopicId},
+    types::{LeaderEpoch, Mirror, MirrorChange, MirrorSource, NodeId, Offset, TopicId},
 };
 
 const ID: TopicId = TopicId([1; 16]);
@@ -45,6 +45,17 @@ fn a_snapshot_keeps_the_largest_mirror_and_the_low_producer_ids() {
     assert_eq!(after.topic("t").expect("the topic").overrides.len(), 1);
     assert_eq!(after.low_producer_ids_end(), 3_000);
     assert!(after.next_producer_id() >= 1 << 32);
+}
+
+#[test]
+fn a_snapshot_remembers_a_lifted_fence_of_a_topic_that_is_ordinary_again() {
+    let (mut state, _) = move_topic(State::new(Arc::default()), 1).expect("moved");
+    let unfenced = MetaRecord::MirrorChanged { id: ID, mirror: Mirror::ORDINARY };
+    state.apply_record(&unfenced).expect("applied");
+    let mut loaded = State::new(Arc::default());
+    loaded.load(&state.snapshot(), state.image().version()).expect("a snapshot loads");
+    assert!(loaded.image().has_mirror_record(ID));
+    assert_eq!((loaded.image().mirror(ID), loaded.image().mirrors().count()), (None, 0));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use super::{ControllerRequests, hosted};
 use crate::{
     io::Env,
-    limits::LOG_REPORT_INTERVAL,
+    limits::{LOG_REPORT_EPOCHS, LOG_REPORT_INTERVAL},
     log::Log,
     meta::{Image, NO_LEADER},
     peer::control::{LogReport, ReportedLog},
@@ -33,7 +33,11 @@ impl LogReports {
     pub(super) fn add_open<E: Env>(&self, image: &Image, id: TopicPartition, log: &Log<E>) {
         let (offsets, last_epoch) = (log.offsets(), log.latest_epoch().map(|epoch| epoch.0));
         let (end, committed) = (offsets.ack_end().0, offsets.high_watermark().0);
-        self.add(image, id, ReportedLog::Present { last_epoch, end, committed });
+        let (start, epochs) = (offsets.log_start().0, log.epoch_starts(LOG_REPORT_EPOCHS + 1));
+        let earlier_epochs =
+            std::array::from_fn(|at| Some((epochs.get(at)?.0.0, epochs.get(at + 1)?.1.0)));
+        let report = ReportedLog::Present { last_epoch, start, end, committed, earlier_epochs };
+        self.add(image, id, report);
     }
 
     pub(super) fn end_round(&self, elapsed_ms: u64, requests: &mut ControllerRequests) {

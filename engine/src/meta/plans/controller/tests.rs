@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::*;
+use super::{super::election::ReplicaLog, *};
 use crate::{
     config::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS},
     meta::{ConfigResource, MetaCommand, NewTopic, PROTOCOL_LEVEL_MAX, State, records::replicated},
-    types::TopicId,
+    types::{Mirror, Offset, TopicId},
 };
 
 const ID: TopicPartition = TopicPartition { topic: TopicId([1; 16]), partition: PartitionIndex(0) };
@@ -60,6 +60,15 @@ fn round(state: &mut State, alive: &[i32]) -> (i32, Vec<i32>, Vec<i32>) {
     let partition = &state.image().topic("topic").expect("made").partitions[0];
     let ids = |nodes: &Replicas| nodes.iter().map(|node| node.0).collect();
     (partition.leader.0, ids(&partition.isr), ids(&partition.eligible))
+}
+
+/// A log with these leader epochs, each with its end offset.
+fn replica_log(start: i64, committed: i64, epochs: &[(i32, i64)]) -> ReplicaLog {
+    let mut epochs = epochs.iter().rev().map(|(epoch, end)| (LeaderEpoch(*epoch), Offset(*end)));
+    let (last, start, committed) = (epochs.next(), Offset(start), Offset(committed));
+    let (last_epoch, end) = (last.map(|it| it.0), last.map_or(start, |it| it.1));
+    let earlier_epochs = std::array::from_fn(|_| epochs.next());
+    ReplicaLog::Present { last_epoch, start, end, committed, earlier_epochs }
 }
 
 #[test]
@@ -154,16 +163,12 @@ fn new_replicas_use_all_racks_and_load_equal_racks_evenly() {
 
 #[test]
 fn an_unclean_election_waits_for_a_slow_broker_that_may_have_the_best_log() {
-    use crate::{meta::plans::election::ReplicaLog, types::Offset};
     let mut state = cluster("min.insync.replicas", "1");
     for alive in [&[2, 3][..], &[3], &[1]] {
         round(&mut state, alive);
     }
     let topic = state.image().topic("topic").expect("made");
-    let log = |(node, end): &(i32, i64)| {
-        let (last_epoch, end) = (Some(LeaderEpoch(0)), Offset(*end));
-        (NodeId(*node), ReplicaLog::Present { last_epoch, end, committed: Offset(0) })
-    };
+    let log = |(node, end): &(i32, i64)| (NodeId(*node), replica_log(0, 0, &[(0, *end)]));
     let leader = |ends: &[(i32, i64)], responding: &[i32]| {
         let logs = &KnownLogs {
             reported: ends.iter().map(log).collect(),
@@ -171,11 +176,56 @@ fn an_unclean_election_waits_for_a_slow_broker_that_may_have_the_best_log() {
             ..KnownLogs::default()
         };
         let mut partition = topic.partitions[0].clone();
-        Election { topic, alive: &[NodeId(1)], logs, allows_unclean: true }.hold(&mut partition);
+        Election { image: state.image(), topic, alive: &[NodeId(1)], logs, allows_unclean: true }
+            .hold(&mut partition);
         partition.leader.0
     };
     assert_eq!(leader(&[(1, 10)], &[1, 3]), -1, "broker 3 has not reported");
     assert_eq!(leader(&[(1, 10), (3, 11)], &[1, 3]), -1, "its log is better");
     assert_eq!(leader(&[(1, 10), (3, 9)], &[1, 3]), 1);
     assert_eq!(leader(&[(1, 10), (3, 11)], &[]), 1, "the wait has ended");
+}
+
+#[test]
+fn a_log_that_extends_the_eligible_one_leads_in_its_place() {
+    let mut state = cluster("min.insync.replicas", "1");
+    round(&mut state, &[3]);
+    assert_eq!(round(&mut state, &[]), (-1, vec![], vec![3]));
+    let topic = state.image().topic("topic").expect("made");
+    let logs = |other, eligible| KnownLogs {
+        reported: vec![(NodeId(1), other), (NodeId(3), eligible)],
+        ..KnownLogs::default()
+    };
+    let hold = |image: &Image, mut partition: PartitionState, logs: &KnownLogs| {
+        let (alive, unclean_epoch) = (&[NodeId(1), NodeId(3)], partition.unclean_epoch);
+        Election { image, topic, alive, logs, allows_unclean: false }.hold(&mut partition);
+        assert_eq!(partition.unclean_epoch, unclean_epoch, "the election is clean");
+        partition.leader.0
+    };
+    let elect = |partition, other, eligible| hold(state.image(), partition, &logs(other, eligible));
+    let (waiting, eligible) = (&topic.partitions[0], replica_log(5, 5, &[(1, 10), (2, 20)]));
+    for (other, leader, why) in [
+        (replica_log(5, 5, &[(1, 10), (2, 21)]), 1, "it is longer in the same epoch"),
+        (replica_log(5, 5, &[(1, 10), (2, 20), (3, 21), (4, 22)]), 1, "it has later epochs"),
+        (replica_log(20, 20, &[(3, 21)]), 1, "its high watermark proves it"),
+        (replica_log(5, 5, &[(1, 10), (2, 20)]), 3, "it is only as long"),
+        (replica_log(5, 5, &[(1, 30)]), 3, "it lacks the last epoch"),
+        (replica_log(5, 5, &[(1, 20), (3, 30)]), 3, "it has skipped that epoch"),
+        (replica_log(5, 5, &[(1, 10), (2, 19), (3, 30)]), 3, "it lacks the last record"),
+        (replica_log(4, 5, &[(1, 10), (2, 21)]), 3, "it has a deleted record"),
+    ] {
+        assert_eq!(elect(waiting.clone(), other, eligible), leader, "{why}");
+    }
+    let longer = replica_log(5, 5, &[(1, 10), (2, 21)]);
+    assert_eq!(elect(waiting.clone(), longer, replica_log(5, 5, &[])), 1, "the log was empty");
+    let given_up = PartitionState { unclean_epoch: Some(LeaderEpoch(3)), ..waiting.clone() };
+    assert_eq!(elect(given_up, longer, eligible), 3, "an unclean election has dropped the tail");
+    let restored = PartitionState { emptied: [NodeId(1)][..].into(), ..waiting.clone() };
+    assert_eq!(elect(restored, longer, eligible), 3, "the longer log is an old copy");
+    let backup = KnownLogs { old_copies: [NodeId(1)][..].into(), ..logs(longer, eligible) };
+    assert_eq!(hold(state.image(), waiting.clone(), &backup), 3, "its run file says so");
+    let unfenced = MetaRecord::MirrorChanged { id: topic.id, mirror: Mirror::ORDINARY };
+    let moved = state.with_committed(&[unfenced]).expect("valid");
+    let leader = hold(moved.image(), waiting.clone(), &logs(longer, eligible));
+    assert_eq!(leader, 3, "a fence may have made the shorter log's end final");
 }
