@@ -60,6 +60,9 @@ pub const RECEIVE_BUFFER_BYTES: usize = 64 << 10;
 /// Receive buffers that one shard lends to the kernel.
 pub const RECEIVE_BUFFERS_PER_SHARD: usize = 64;
 
+/// The receive buffers that a shard lends take at most one part in this many of its budget.
+pub(crate) const RECEIVE_BUDGET_SHARE: usize = 4;
+
 /// Receive buffers that an idle shard lends; each is 64 KiB of resident memory.
 pub const RECEIVE_BUFFERS_IDLE: usize = 4;
 
@@ -279,9 +282,11 @@ const _: () = {
 // Receive and cold-read buffers come from the pool, so each size is a class.
 const _: () = assert!(RECEIVE_BUFFER_BYTES == BUFFER_CLASS_BYTES[2]);
 const _: () = assert!(READ_CHUNK_BYTES == BUFFER_CLASS_BYTES[3]);
-// Lent receive buffers leave most of the budget to appends and tail reads.
-const _: () =
-    assert!(RECEIVE_BUFFERS_PER_SHARD * RECEIVE_BUFFER_BYTES * 4 <= SCALED_BUDGET_MIN_BYTES);
+// A memory limit does not lower the number of receive buffers that a shard may lend.
+const _: () = assert!(
+    RECEIVE_BUFFERS_PER_SHARD * RECEIVE_BUFFER_BYTES * RECEIVE_BUDGET_SHARE
+        <= SCALED_BUDGET_MIN_BYTES
+);
 const _: () = assert!(SCALED_BUDGET_MIN_BYTES <= BUFFER_BUDGET_PER_SHARD_BYTES);
 // A memory limit does not lower the size of the largest group record.
 const _: () = assert!(GROUP_RECORD_BYTES_MAX * BATCH_SHARE <= SCALED_BUDGET_MIN_BYTES);
@@ -574,7 +579,8 @@ const _: () = assert!(
 );
 
 /// Receive buffers of a client's own ring, in bytes.
-pub const POLLER_BUDGET_BYTES: usize = 128 * RECEIVE_BUFFER_BYTES;
+pub const POLLER_BUDGET_BYTES: usize =
+    RECEIVE_BUDGET_SHARE * RECEIVE_BUFFERS_PER_SHARD * RECEIVE_BUFFER_BYTES;
 
 /// What a client without a ring reads at once, in bytes: many acknowledgements.
 pub const POLLER_READ_BYTES: usize = 4 << 10;

@@ -84,6 +84,7 @@ mod share_groups;
 mod shims;
 mod sick_nodes;
 mod slow_disks;
+mod small_buffers;
 mod start_and_stop;
 mod startup;
 mod stopped_broker;

@@ -271,6 +271,11 @@ impl TailBuf {
         self.block().capacity
     }
 
+    /// Its capacity if it came from a pool, and otherwise 0.
+    pub(crate) fn pooled_bytes(&self) -> usize {
+        if self.block().home.is_some() { self.capacity() } else { 0 }
+    }
+
     /// Bytes that still fit.
     #[must_use]
     pub fn spare(&self) -> usize {

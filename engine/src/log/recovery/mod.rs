@@ -28,11 +28,7 @@ use std::{collections::VecDeque, io, path::Path, rc::Rc};
 
 use crate::{
     error::{Error, Kind},
-    io::{
-        Disk, DiskFile, Env, OpenMode,
-        buf::{Pool, TailBuf},
-        sticky::StickyDisk,
-    },
+    io::{Disk, DiskFile, Env, OpenMode, buf::Pool, sticky::StickyDisk},
     limits::{DIRECT_ALIGNMENT_BYTES, SMALL_FILE_CAP_BYTES},
     log::{
         format::{
@@ -514,10 +510,7 @@ impl<E: Env> Recovery<'_, E> {
         if bytes.len() as u64 != rest {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let block = self.pool.take(DIRECT_ALIGNMENT_BYTES);
-        let mut block = block.unwrap_or_else(|| TailBuf::unpooled(DIRECT_ALIGNMENT_BYTES));
-        block.append(&bytes);
-        Ok(Tail::resumed(active.origin + start, block, self.now_ms))
+        Ok(Tail::resumed(self.pool, active.origin + start, &bytes, self.now_ms))
     }
 }
 

@@ -26,6 +26,12 @@ const SLOW_FILL_MS: i64 = 10_000;
 /// A chunk that took less than this to fill is followed by a larger one.
 const FAST_FILL_MS: i64 = 1_000;
 
+/// Whether a log may keep its last, partly filled block in the pool. A log never frees that block,
+/// so the blocks of many idle logs would leave no buffer for appends and reads.
+fn has_room_for_last_blocks(pool: &Pool) -> bool {
+    pool.in_use_bytes() < pool.budget_bytes() / 8
+}
+
 /// Ranges of one write.
 pub(crate) type Ranges = SmallVec<[IoRange; 4]>;
 
@@ -74,7 +80,7 @@ pub(crate) struct Tail {
     chunk_bytes: usize,
     /// Bytes of the chunks opened since [`Tail::take_opened`].
     opened_bytes: usize,
-    /// Bytes of the chunks' memory.
+    /// Bytes of the chunks' memory that the pool has lent.
     held_bytes: usize,
 }
 
@@ -93,11 +99,15 @@ impl Tail {
         }
     }
 
-    /// A tail that goes on behind `block`, the last, partly filled block of the file.
-    pub(crate) fn resumed(block_start: u64, block: TailBuf, now_ms: i64) -> Self {
-        assert!(block.len() < DIRECT_ALIGNMENT_BYTES, "a whole block needs no rewriting");
+    /// A tail that goes on behind `bytes`, the last, partly filled block of the file.
+    pub(crate) fn resumed(pool: &Pool, block_start: u64, bytes: &[u8], now_ms: i64) -> Self {
+        assert!(bytes.len() < DIRECT_ALIGNMENT_BYTES, "a whole block needs no rewriting");
+        let pooled = has_room_for_last_blocks(pool).then(|| pool.take(DIRECT_ALIGNMENT_BYTES));
+        let mut block =
+            pooled.flatten().unwrap_or_else(|| TailBuf::unpooled(DIRECT_ALIGNMENT_BYTES));
+        block.append(bytes);
         let mut tail = Self::new(block_start + block.len() as u64);
-        tail.held_bytes = block.capacity();
+        tail.held_bytes = block.pooled_bytes();
         tail.chunks.push_back(Chunk {
             start: block_start,
             buffer: block,
@@ -268,7 +278,7 @@ impl Tail {
         });
     }
 
-    /// Gives the oldest chunk to `keep`, or back to the pool. Returns its bytes.
+    /// Gives the oldest chunk to `keep`, or back to the pool. Returns its pooled bytes.
     pub(crate) fn evict_front(&mut self, keep: &dyn Fn(Evicted)) -> usize {
         self.offer_front(keep);
         let Some(chunk) = self.chunks.pop_front() else { return 0 };
@@ -276,8 +286,8 @@ impl Tail {
         while self.starts.front().is_some_and(|batch| batch.at < start) {
             self.starts.pop_front();
         }
-        self.held_bytes -= chunk.buffer.capacity();
-        chunk.buffer.capacity()
+        self.held_bytes -= chunk.buffer.pooled_bytes();
+        chunk.buffer.pooled_bytes()
     }
 
     /// Gives back what lies before position `at`, where a segment begins; all of it is durable.
@@ -303,7 +313,7 @@ impl Tail {
             self.evict_front(keep);
             return;
         }
-        if last.buffer.capacity() == BUFFER_CLASS_BYTES[0] {
+        if !self.can_shrink(pool) {
             return;
         }
         let mut bytes = [0; DIRECT_ALIGNMENT_BYTES];
@@ -311,18 +321,13 @@ impl Tail {
         // Its memory goes back first: the pool may have no other.
         self.offer_front(keep);
         self.chunks.clear();
-        let block = pool.take(DIRECT_ALIGNMENT_BYTES);
-        let mut block = block.unwrap_or_else(|| TailBuf::unpooled(DIRECT_ALIGNMENT_BYTES));
-        block.append(&bytes[..rest]);
-        let end = self.end;
-        let chunk_bytes = self.chunk_bytes;
-        *self = Self::resumed(end - rest as u64, block, now_ms);
-        self.chunk_bytes = chunk_bytes;
+        *self = Self::resumed(pool, self.end - rest as u64, &bytes[..rest], now_ms);
     }
 
     /// Whether [`Tail::shrink`] would give memory back.
-    pub(crate) fn can_shrink(&self) -> bool {
-        self.held_bytes() > BUFFER_CLASS_BYTES[0]
+    pub(crate) fn can_shrink(&self, pool: &Pool) -> bool {
+        let kept_bytes = if has_room_for_last_blocks(pool) { BUFFER_CLASS_BYTES[0] } else { 0 };
+        self.held_bytes > kept_bytes
     }
 
     fn copy_to(&self, at: u64, target: &mut [u8]) {

@@ -16,7 +16,9 @@ use io_uring::{Submitter, types::BufRingEntry};
 
 use crate::{
     io::buf::{Pool, Slice, TailBuf},
-    limits::{RECEIVE_BUFFER_BYTES, RECEIVE_BUFFERS_IDLE, RECEIVE_BUFFERS_PER_SHARD},
+    limits::{
+        RECEIVE_BUDGET_SHARE, RECEIVE_BUFFER_BYTES, RECEIVE_BUFFERS_IDLE, RECEIVE_BUFFERS_PER_SHARD,
+    },
 };
 
 /// The only buffer group of a ring.
@@ -103,9 +105,11 @@ impl ReceiveBuffers {
         piece
     }
 
-    /// The kernel ran out: lend more from now on.
+    /// The kernel ran out: lend more from now on. Lent blocks return only when they are full, and
+    /// are replaced at once, so they must leave most of the pool to appends and disk reads.
     pub(super) fn ran_out(&mut self) {
-        self.target = (self.target * 2).min(usize::from(ENTRIES));
+        let share = self.pool.budget_bytes() / RECEIVE_BUDGET_SHARE / RECEIVE_BUFFER_BYTES;
+        self.target = (self.target * 2).min(share).clamp(RECEIVE_BUFFERS_IDLE, ENTRIES.into());
     }
 
     /// Blocks lent now.
@@ -168,6 +172,19 @@ mod tests {
 
     use super::*;
     use crate::io::sys;
+
+    #[test]
+    fn lent_buffers_take_at_most_a_quarter_of_the_pool() {
+        for (budget_mib, lent) in [(4, 16), (8, 32), (16, 64), (256, 64)] {
+            let (uring, pool) = (IoUring::new(1).expect("io_uring"), Pool::new(budget_mib << 20));
+            let mut buffers = ReceiveBuffers::register(&uring.submitter(), pool, sys::page_bytes())
+                .expect("the kernel accepts the ring");
+            (0..10).for_each(|_| buffers.ran_out());
+            buffers.refill();
+            drop(uring);
+            assert_eq!(buffers.lent(), lent, "{budget_mib} MiB");
+        }
+    }
 
     #[test]
     fn the_ring_fills_whole_pages_of_any_size() {

@@ -83,7 +83,7 @@ fn give_back<E: Env>(log: &Shared<E>, wanted_bytes: usize) -> (usize, usize) {
     while freed < wanted_bytes && state.tail.front_is_evictable(written) {
         freed += state.tail.evict_front(&keep);
     }
-    if freed < wanted_bytes && written == state.tail.end() && state.tail.can_shrink() {
+    if freed < wanted_bytes && written == state.tail.end() && state.tail.can_shrink(&log.pool) {
         state.tail.shrink(&log.pool, log.env.wall_ms(), &keep);
     }
     let left = state.tail.held_bytes();
