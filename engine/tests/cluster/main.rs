@@ -283,6 +283,11 @@ fn a_clone_of_a_node_that_has_started_equally_often_is_not_elected() {
 }
 
 #[test]
+fn a_restored_voter_is_sent_no_gap_after_the_leader_has_purged_its_log() {
+    run_two_mistakes(1_798_672_728).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
 fn a_torn_batch_on_a_replica_that_never_acknowledged_it_is_no_last_copy() {
     run_two_mistakes(1_798_662_380).unwrap_or_else(|violation| panic!("{violation}"));
 }

@@ -123,7 +123,9 @@ impl Guard {
                 false
             }
             RaftRequest::Append { vote, previous, ref entries, .. } => {
-                self.may_follow(vote, entries.iter().map(|it| it.id).chain(previous))
+                let ids = entries.iter().map(|it| it.id);
+                is_contiguous(previous.map(|it| it.index), ids.clone().map(|it| it.index))
+                    && self.may_follow(vote, ids.chain(previous))
             }
             RaftRequest::Snapshot { vote, ref snapshot } => {
                 self.may_follow(vote, snapshot.last.into_iter())
@@ -148,6 +150,12 @@ impl Guard {
         entries.clone().all(|id| id.term <= vote.term)
             && self.last_committed().is_none_or(|it| vote.term >= it.term && !contradicts(it))
     }
+}
+
+/// Whether `indexes` follow `previous` without a gap. The library would store a gap, and a leader
+/// of release 0.3.0 or earlier can send one to a restored member.
+fn is_contiguous(mut previous: Option<u64>, mut indexes: impl Iterator<Item = u64>) -> bool {
+    indexes.all(|index| previous.replace(index) == index.checked_sub(1))
 }
 
 /// Whether the node at `address` is unreachable, or has answered after it has read its log.

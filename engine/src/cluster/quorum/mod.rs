@@ -17,6 +17,8 @@ mod recovery;
 mod runtime;
 mod salvage;
 mod store;
+#[cfg(test)]
+mod tests;
 mod timing;
 mod writer;
 
@@ -64,6 +66,9 @@ openraft::declare_raft_types!(
 
 /// How many entries a learner may lack when it becomes a voter.
 const PROMOTION_LAG_MAX: u64 = 16;
+
+/// Raft's timer stops once Raft has waited this long for a write, because its ticks would pile up.
+const TICKS_STOP_AFTER: Duration = Duration::from_secs(60);
 
 /// A voter or a learner.
 #[derive(Clone, Debug)]
@@ -117,6 +122,8 @@ fn config(snapshot_entries: u64, timeouts: Timeouts) -> Config {
         enable_elect: false,
         // The leader sends a restored member its entries again. `Guard` makes that safe.
         allow_log_reversion: Some(true),
+        // Raft's task sends to this queue and is its only reader, so a full queue is a deadlock.
+        notification_channel_size: Some(u32::MAX.into()),
         backoff: "20ms 50ms 100ms 100ms 100ms".to_owned(),
         ..Config::default()
     }
@@ -140,8 +147,9 @@ impl Quorum {
         let has_known_origin = checkpoint.as_ref().map_or(store.has_log(), fits);
         let checkpoint = checkpoint.filter(fits);
         let addresses = Addresses::default();
-        let (member, links) =
-            (store.member(), RaftLinks::new(peers.clone(), addresses.clone(), timeouts.request()));
+        let member = store.member();
+        let links =
+            RaftLinks::new(peers.clone(), addresses.clone(), store.clone(), timeouts.request());
         let config = Arc::new(config.validate().expect("the constants are valid together"));
         let raft = Raft::new(member, config, links, store.clone(), store.clone()).await;
         let raft = raft.map_err(|e| Error::new(Kind::Fatal, format!("cannot start Raft: {e}")))?;
@@ -239,9 +247,11 @@ impl Quorum {
             && self.guard.may_elect(self.store.last())
     }
 
-    /// Keeps the library from starting an election while this node may not be a candidate.
+    /// Keeps the library from starting an election while this node may not be a candidate, and
+    /// stops its timer while it is stuck.
     pub(super) fn pace_elections(&self) {
         self.raft.runtime_config().elect(self.may_campaign());
+        self.raft.runtime_config().tick(self.store.blocked_for() < TICKS_STOP_AFTER);
     }
 
     pub(super) fn is_leader(&self) -> bool {
@@ -366,6 +376,6 @@ impl Quorum {
     /// Answers another member. `None` if the request is invalid or unsafe, or Raft has stopped.
     pub(super) async fn handle(&self, request: RaftRequest) -> Option<RaftResponse> {
         self.guard.admits(&request).then_some(())?;
-        network::handle(&self.raft, request).await
+        network::handle(&self.raft, &self.store, request).await
     }
 }

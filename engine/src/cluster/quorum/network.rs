@@ -3,7 +3,7 @@
 use std::{cell::RefCell, collections::BTreeMap, future::Future, rc::Rc, time::Duration};
 
 use openraft::{
-    Raft, RaftNetworkFactory, RaftNetworkV2,
+    LogIdOptionExt, Raft, RaftNetworkFactory, RaftNetworkV2,
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::RPCOption,
     raft::{
@@ -22,17 +22,29 @@ use crate::{
     cluster::{peers::Peers, runtime::Runtime},
     io::race,
     limits::VOTE_WAIT,
-    peer::control::{MemberId, RaftRequest, RaftResponse, Snapshot},
+    peer::control::{EntryId, MemberId, RaftRequest, RaftResponse, Snapshot, Vote},
 };
 
 /// The newest address of each member. The library keeps a link when its member's address changes.
 pub(super) type Addresses = Rc<RefCell<BTreeMap<MemberId, String>>>;
 
-pub(super) struct RaftLinks(Rc<Peers>, Addresses, Duration);
+/// Makes the link to each member.
+#[derive(Clone)]
+pub(super) struct RaftLinks {
+    peers: Rc<Peers>,
+    addresses: Addresses,
+    store: Store,
+    timeout: Duration,
+}
 
 impl RaftLinks {
-    pub(super) fn new(peers: Rc<Peers>, addresses: Addresses, timeout: Duration) -> Self {
-        Self(peers, addresses, timeout)
+    pub(super) fn new(
+        peers: Rc<Peers>,
+        addresses: Addresses,
+        store: Store,
+        timeout: Duration,
+    ) -> Self {
+        Self { peers, addresses, store, timeout }
     }
 }
 
@@ -40,8 +52,9 @@ impl RaftNetworkFactory<Types> for RaftLinks {
     type Network = RaftLink;
 
     async fn new_client(&mut self, to: MemberId, address: &String) -> RaftLink {
-        self.1.borrow_mut().insert(to, address.clone());
-        RaftLink { peers: self.0.clone(), to, addresses: self.1.clone(), timeout: self.2 }
+        self.addresses.borrow_mut().insert(to, address.clone());
+        let Self { peers, addresses, store, timeout } = self.clone();
+        RaftLink { peers, to, addresses, store, timeout }
     }
 }
 
@@ -50,6 +63,7 @@ pub(super) struct RaftLink {
     peers: Rc<Peers>,
     to: MemberId,
     addresses: Addresses,
+    store: Store,
     timeout: Duration,
 }
 
@@ -97,6 +111,11 @@ impl RaftNetworkV2<Types> for RaftLink {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        let next = request.prev_log_id.next_index();
+        if request.entries.is_empty() && self.store.take_purged_read(next) {
+            // If the member accepted this, the stream would repeat it and never send an entry.
+            return Err(self.unreachable().into());
+        }
         let request = RaftRequest::Append {
             vote: from_vote(&request.vote),
             previous: request.prev_log_id.as_ref().map(from_id),
@@ -168,6 +187,7 @@ impl RaftNetworkV2<Types> for RaftLink {
 
 pub(super) async fn handle(
     raft: &Raft<Types, Store>,
+    store: &Store,
     request: RaftRequest,
 ) -> Option<RaftResponse> {
     Some(match request {
@@ -200,6 +220,13 @@ pub(super) async fn handle(
                 last: response.last_log_id.as_ref().map(from_id),
             }
         }
+        // The library can panic if it has to apply entries while a second snapshot is queued.
+        RaftRequest::Snapshot { .. } if store.is_installing() => return None,
+        RaftRequest::Snapshot { vote, snapshot: Snapshot { last: Some(last), .. } }
+            if store.continues_after(last) =>
+        {
+            RaftResponse::CurrentVote(commit_instead_of_installing(raft, vote, last).await?)
+        }
         RaftRequest::Snapshot { vote, snapshot } => {
             let snapshot =
                 openraft::Snapshot { meta: to_meta(&snapshot)?, snapshot: Rc::new(snapshot) };
@@ -212,4 +239,24 @@ pub(super) async fn handle(
             RaftResponse::Done
         }
     })
+}
+
+/// Answers a snapshot whose `last` entry is inside the log, and returns the current vote. After
+/// installing it, the library would not apply the later entries until another one arrives.
+async fn commit_instead_of_installing(
+    raft: &Raft<Types, Store>,
+    vote: Vote,
+    last: EntryId,
+) -> Option<Vote> {
+    let request = AppendEntriesRequest {
+        vote: to_vote(vote),
+        prev_log_id: Some(to_id(last)),
+        entries: Vec::new(),
+        leader_commit: Some(to_id(last)),
+    };
+    match raft.append_entries(request).await.ok()? {
+        AppendEntriesResponse::Success => Some(vote),
+        AppendEntriesResponse::HigherVote(it) => Some(from_vote(&it)),
+        AppendEntriesResponse::Conflict | AppendEntriesResponse::PartialSuccess(_) => None,
+    }
 }

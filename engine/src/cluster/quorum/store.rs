@@ -11,6 +11,7 @@ use std::{
     io,
     ops::RangeBounds,
     rc::Rc,
+    time::Duration,
 };
 
 use futures_util::{Stream, StreamExt};
@@ -127,6 +128,11 @@ struct Inner {
     metadata: Rc<Metadata>,
     applied: RefCell<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)>,
     has_had_topics: Cell<bool>,
+    /// The index of a purged entry that a replication stream has just asked for.
+    purged_read: Cell<Option<u64>>,
+    /// Since when Raft's own task has been waiting for a write.
+    blocked_since: Cell<Option<Duration>>,
+    is_installing: Cell<bool>,
 }
 
 /// See the module; clones share everything.
@@ -173,6 +179,9 @@ impl Store {
             metadata,
             applied,
             has_had_topics,
+            purged_read: Cell::new(None),
+            blocked_since: Cell::new(None),
+            is_installing: Cell::new(false),
         }));
         let loaded = snapshot.map_or(Ok(()), |snapshot| store.load(&snapshot));
         loaded.map_err(|error| Error::from_io(&path, &error))?;
@@ -245,6 +254,28 @@ impl Store {
         self.0.metadata.is_current() && self.0.metadata.image().config().cluster.is_broker
     }
 
+    /// Whether a replication stream has found the entry at `index` purged since the last such call.
+    pub(super) fn take_purged_read(&self, index: u64) -> bool {
+        let is_purged = self.0.purged_read.get() == Some(index);
+        self.0.purged_read.update(|read| read.filter(|_| !is_purged));
+        is_purged
+    }
+
+    /// How long Raft's own task has been waiting for a write.
+    pub(super) fn blocked_for(&self) -> Duration {
+        self.0.blocked_since.get().map_or(Duration::ZERO, |it| Runtime::current().now() - it)
+    }
+
+    /// Whether a leader's snapshot is being saved.
+    pub(super) fn is_installing(&self) -> bool {
+        self.0.is_installing.get()
+    }
+
+    /// Whether the log has the entry `id`, and later ones.
+    pub(super) fn continues_after(&self, id: EntryId) -> bool {
+        self.mark_at(id.index).is_some_and(|it| it.id == id) && self.last() > Some(id)
+    }
+
     pub(super) fn writer(&self) -> Rc<Writer> {
         self.0.writer.clone()
     }
@@ -260,7 +291,10 @@ impl Store {
     }
 
     async fn persist(&self, records: Vec<Stored>) -> io::Result<()> {
-        self.0.writer.write(self.stage(records)).await
+        self.0.blocked_since.set(Some(Runtime::current().now()));
+        let result = self.0.writer.write(self.stage(records)).await;
+        self.0.blocked_since.set(None);
+        result
     }
 
     fn load(&self, snapshot: &Snapshot) -> io::Result<()> {
@@ -296,6 +330,21 @@ impl RaftLogReader<Types> for Store {
         let contents = self.0.contents.borrow();
         let entries = contents.entries.range(range).map(|(_, entry)| to_entry(entry.clone()));
         entries.collect::<Option<_>>().ok_or_else(|| invalid("an entry"))
+    }
+
+    /// When a heartbeat finds a restored member, the library gives up that member's replication
+    /// stream without stopping it, and may purge its next entries. The later ones would leave a
+    /// gap. So the stream gets none, and its link ends it; see [`Store::take_purged_read`].
+    async fn limited_get_log_entries(
+        &mut self,
+        start: u64,
+        end: u64,
+    ) -> io::Result<Vec<EntryOf<Types>>> {
+        if self.0.contents.borrow().purged.is_some_and(|last| start <= last.index) {
+            self.0.purged_read.set(Some(start));
+            return Ok(Vec::new());
+        }
+        self.try_get_log_entries(start..end).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<VoteOf<Types>>> {
@@ -434,7 +483,10 @@ impl RaftStateMachine<Types> for Store {
         snapshot: Rc<Snapshot>,
     ) -> io::Result<()> {
         self.load(&snapshot)?;
-        self.save(snapshot).await
+        self.0.is_installing.set(true);
+        let result = self.save(snapshot).await;
+        self.0.is_installing.set(false);
+        result
     }
 
     async fn get_current_snapshot(
