@@ -221,7 +221,7 @@ pub(super) async fn handle(
             }
         }
         // The library can panic if it has to apply entries while a second snapshot is queued.
-        RaftRequest::Snapshot { .. } if store.is_installing() => return None,
+        RaftRequest::Snapshot { .. } if store.would_queue_a_snapshot() => return None,
         RaftRequest::Snapshot { vote, snapshot: Snapshot { last: Some(last), .. } }
             if store.continues_after(last) =>
         {

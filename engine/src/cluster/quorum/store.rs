@@ -266,9 +266,9 @@ impl Store {
         self.0.blocked_since.get().map_or(Duration::ZERO, |it| Runtime::current().now() - it)
     }
 
-    /// Whether a leader's snapshot is being saved.
-    pub(super) fn is_installing(&self) -> bool {
-        self.0.is_installing.get()
+    /// Whether a leader's snapshot would have to wait for another one, or for Raft's task.
+    pub(super) fn would_queue_a_snapshot(&self) -> bool {
+        self.0.is_installing.get() || self.0.blocked_since.get().is_some()
     }
 
     /// Whether the log has the entry `id`, and later ones.

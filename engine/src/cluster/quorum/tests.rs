@@ -159,14 +159,18 @@ fn entries_after_a_snapshot_that_ends_inside_the_log_are_applied() {
 
 #[test]
 fn a_second_snapshot_is_refused_until_the_first_is_saved() {
-    with_member(async |quorum, hangs| {
-        assert_appends(quorum, append(None, &[0], None)).await;
-        hangs.set(true);
-        assert!(ask(quorum, snapshot(5)).await.is_none());
-        assert!(matches!(ask(quorum, snapshot(9)).await, Some(None)));
-        hangs.set(false);
-        assert_eq!(applied(quorum).await, Some(5));
-        assert!(matches!(ask(quorum, snapshot(9)).await, Some(Some(_))));
-        assert_eq!(applied(quorum).await, Some(9));
-    });
+    for has_voted in [false, true] {
+        with_member(async move |quorum, hangs| {
+            if has_voted {
+                assert_appends(quorum, append(None, &[0], None)).await;
+            }
+            hangs.set(true);
+            assert!(ask(quorum, snapshot(5)).await.is_none());
+            assert!(matches!(ask(quorum, snapshot(9)).await, Some(None)));
+            hangs.set(false);
+            assert_eq!(applied(quorum).await, Some(5));
+            assert!(matches!(ask(quorum, snapshot(9)).await, Some(Some(_))));
+            assert_eq!(applied(quorum).await, Some(9));
+        });
+    }
 }
