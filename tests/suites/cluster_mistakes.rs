@@ -241,9 +241,11 @@ fn an_old_copy_is_not_elected_over_a_replica_that_crashed() {
 #[test]
 fn a_snapshot_of_the_last_run_is_not_elected_over_a_replica_that_crashed() {
     let mut cluster = cluster_of(3, &[("auto.leader.rebalance.enable", "false")]);
-    let topics = [("same-epoch", [2, 3]), ("later-epoch", [3, 2]), ("empty", [2, 3])];
+    let topics =
+        [("same-epoch", [2, 3]), ("later-epoch", [3, 2]), ("empty", [2, 3]), ("trimmed", [2, 3])];
     topics.iter().for_each(|(name, replicas)| cluster.create_topic(name, &[replicas], &[]));
     topics[..2].iter().for_each(|(name, _)| write(&mut cluster, name, &["one"]));
+    write(&mut cluster, "trimmed", &["zero", "one"]);
     cluster.wait_for_directory("empty-0", 2);
     snapshot(cluster.node(2));
     cluster.node(3).kill();
@@ -251,6 +253,7 @@ fn a_snapshot_of_the_last_run_is_not_elected_over_a_replica_that_crashed() {
     cluster.node(3).start();
     topics.iter().for_each(|(name, _)| _ = cluster.wait_for_isr(name, &[2, 3]));
     write(&mut cluster, "empty", &["one"]);
+    cluster.admin().delete_records("trimmed", 0, 1).expect("deleted");
     topics.iter().for_each(|(name, _)| write(&mut cluster, name, &["two"]));
     // The kill sets the follower's high watermarks back.
     cluster.node(3).kill();
@@ -264,11 +267,27 @@ fn a_snapshot_of_the_last_run_is_not_elected_over_a_replica_that_crashed() {
         cluster.wait_for_isr(name, &[2, 3]);
         cluster.values(name)
     });
-    assert_eq!(values, [["one", "two"]; 3]);
+    assert_eq!(values, [["one", "two"]; 4]);
 }
 
 #[test]
 fn a_longer_log_is_not_elected_with_a_corrupt_tail_or_without_its_first_records() {
+    assert_damaged_longer_logs_lose(|_| {});
+}
+
+#[test]
+fn a_damaged_longer_log_is_not_elected_over_a_volume_that_has_come_back() {
+    assert_damaged_longer_logs_lose(|cluster| {
+        unmount(cluster.node(3));
+        cluster.node(3).start();
+        ["corrupt", "headless"].iter().for_each(|topic| assert_no_leader(cluster, topic));
+        stop(cluster, &[3]);
+        mount(cluster.node(3));
+    });
+}
+
+/// Only node 3 is eligible, and node 2 has longer logs. `meanwhile` runs while both are down.
+fn assert_damaged_longer_logs_lose(meanwhile: impl FnOnce(&mut Cluster)) {
     let mut cluster = cluster_of(3, &[("auto.leader.rebalance.enable", "false")]);
     let topics = ["corrupt", "headless"];
     // Each batch gets its own segment, and recovery does not read the sealed ones.
@@ -307,6 +326,7 @@ fn a_longer_log_is_not_elected_with_a_corrupt_tail_or_without_its_first_records(
     for file in [first.with_file_name("durable-end"), first] {
         fs::remove_file(file).expect("our own file");
     }
+    meanwhile(&mut cluster);
     [2, 3].into_iter().for_each(|id| cluster.node(id).start());
     for topic in topics {
         assert_eq!(cluster.wait_for(topic, "it has a leader", |it| it.leader > 0).leader, 3);

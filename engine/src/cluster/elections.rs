@@ -174,6 +174,7 @@ fn replica_log(reported: ReportedLog) -> ReplicaLog {
             committed,
             earlier_epochs,
             has_intact_tail,
+            has_recorded_start,
         } => ReplicaLog::Present {
             last_epoch: last_epoch.map(LeaderEpoch),
             start: Offset(start),
@@ -182,6 +183,7 @@ fn replica_log(reported: ReportedLog) -> ReplicaLog {
             earlier_epochs: earlier_epochs
                 .map(|it| it.map(|(epoch, end)| (LeaderEpoch(epoch), Offset(end)))),
             has_intact_tail,
+            has_recorded_start,
         },
     }
 }

@@ -96,6 +96,12 @@ impl<E: Env> Log<E> {
         delete::stop_all_tasks(&self.shared).await;
     }
 
+    /// Whether the log start was recorded, so that the records before it were deleted on purpose.
+    /// Otherwise recovery has taken it from the first segment that it found.
+    pub(crate) fn has_recorded_start(&self) -> bool {
+        !self.shared.state.borrow().status.has_inferred_start()
+    }
+
     /// Whether recovery left a valid log that may lack acknowledged records at its end.
     pub(crate) fn is_suspect(&self) -> bool {
         self.shared.state.borrow().status.is_suspect()

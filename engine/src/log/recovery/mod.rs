@@ -352,6 +352,9 @@ impl<E: Env> Recovery<'_, E> {
             .with_stored_high_watermark(inventory.checkpoint.high_watermark);
         let mut state = State::new(self.settings.clone(), offsets, segments, tail);
         self.mark_replica(&mut state, inventory.checkpoint.witness);
+        if log_start > inventory.checkpoint.log_start {
+            state.status.mark_inferred_start();
+        }
         state.offsets.set_first_open(inventory.producers.transactions().first_open());
         state.producers = inventory.producers;
         state.epochs = EpochCache::recovered(inventory.epochs, log_end);

@@ -23,6 +23,7 @@ pub(crate) struct Status {
     failure: Option<Error>,
     deleted: bool,
     is_suspect: bool,
+    has_inferred_start: bool,
     /// The number of live [`super::PathGuard`]s.
     path_users: usize,
 }
@@ -75,6 +76,17 @@ impl Status {
     /// See [`Status::mark_suspect`].
     pub(crate) fn is_suspect(&self) -> bool {
         self.is_suspect
+    }
+
+    /// Notes that the first segment begins after the recorded log start, or that none is recorded.
+    pub(crate) fn mark_inferred_start(&mut self) {
+        assert!(self.is_open(), "recovery runs before the log is used");
+        self.has_inferred_start = true;
+    }
+
+    /// See [`Status::mark_inferred_start`].
+    pub(crate) fn has_inferred_start(&self) -> bool {
+        self.has_inferred_start
     }
 
     /// Records a failure. Returns whether it is the first, which is the only one kept.

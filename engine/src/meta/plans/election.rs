@@ -32,22 +32,27 @@ pub(crate) enum ReplicaLog {
         earlier_epochs: [Option<(LeaderEpoch, Offset)>; LOG_REPORT_EPOCHS],
         /// Whether the records from `committed` on have been read, and their checksums hold.
         has_intact_tail: bool,
+        /// Whether the records before `start` are known to have been deleted on purpose.
+        has_recorded_start: bool,
     },
 }
 
 impl ReplicaLog {
-    /// Whether this log is `other` with more records that are known to be readable. An earlier
-    /// start would bring deleted records back, and a later one would delete records.
+    /// Whether followers can copy this log, and it lacks no record at the start of `other` by
+    /// accident.
+    fn can_stand_in_for(self, other: Self) -> bool {
+        let Self::Present { start, has_intact_tail, has_recorded_start, .. } = self else {
+            return false;
+        };
+        let starts_in_time = matches!(other, Self::Present { start: it, .. } if start <= it);
+        has_intact_tail && (has_recorded_start || starts_in_time)
+    }
+
+    /// Whether this log is `other` with more records. An earlier start would bring deleted records
+    /// back.
     fn extends(self, other: Self) -> bool {
         let (
-            Self::Present {
-                last_epoch,
-                start,
-                end,
-                committed,
-                earlier_epochs,
-                has_intact_tail: true,
-            },
+            Self::Present { last_epoch, start, end, committed, earlier_epochs, .. },
             Self::Present { last_epoch: other_epoch, start: other_start, end: other_end, .. },
         ) = (self, other)
         else {
@@ -59,7 +64,7 @@ impl ReplicaLog {
                 .iter()
                 .flatten()
                 .any(|it| Some(it.0) == other_epoch && it.1 >= other_end);
-        shares_its_end && last_epoch >= other_epoch && end > other_end && start == other_start
+        shares_its_end && last_epoch >= other_epoch && end > other_end && start >= other_start
     }
 }
 
@@ -119,7 +124,7 @@ impl Election<'_> {
         let returned = state.emptied.last().copied().filter(|it| self.has_returned(state, *it));
         let is_clean = |node: NodeId| {
             state.eligible.contains(&node)
-                || returned.is_some_and(|it| it == node || self.ends_alike(state, it, node))
+                || returned.is_some_and(|it| it == node || self.can_replace(state, node, it))
         };
         let complete = self.best(state, &self.logs.awaited, is_clean);
         let clean = complete.map(|node| self.best_extension(state, node).unwrap_or(node));
@@ -175,7 +180,7 @@ impl Election<'_> {
             !state.emptied.contains(&other)
                 && !self.logs.old_copies.contains(&other)
                 && self.last_epoch(state, other).is_some()
-                && self.log_of(other).is_some_and(|it| it.extends(log))
+                && self.log_of(other).is_some_and(|it| it.extends(log) && it.can_stand_in_for(log))
         })
     }
 
@@ -247,10 +252,14 @@ impl Election<'_> {
         last_epoch.filter(|_| last_epoch >= state.unclean_epoch)
     }
 
-    /// Whether two logs end in the same epoch, so that the longer one contains the other.
-    fn ends_alike(&self, state: &PartitionState, one: NodeId, other: NodeId) -> bool {
-        let epoch = self.last_epoch(state, one);
-        epoch.is_some() && epoch == self.last_epoch(state, other)
+    /// Whether `node` may lead instead of `returned` if its log is longer. Both logs must end in
+    /// the same epoch, so that the longer one contains the other.
+    fn can_replace(&self, state: &PartitionState, node: NodeId, returned: NodeId) -> bool {
+        let (epoch, logs) =
+            (self.last_epoch(state, node), (self.log_of(node), self.log_of(returned)));
+        epoch.is_some()
+            && epoch == self.last_epoch(state, returned)
+            && matches!(logs, (Some(log), Some(other)) if log.can_stand_in_for(other))
     }
 
     /// Whether a replica that has kept its disk has records of a later epoch. They may be

@@ -49,6 +49,7 @@ impl LogReports {
             committed,
             earlier_epochs,
             has_intact_tail,
+            has_recorded_start: log.has_recorded_start(),
         };
         self.add(image, id, report);
     }

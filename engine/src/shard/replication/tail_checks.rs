@@ -23,6 +23,9 @@ use crate::{
     types::{Offset, TopicPartition},
 };
 
+/// The pause after a read that found no free buffer.
+const BUFFER_RETRY: Duration = Duration::from_millis(20);
+
 struct Check {
     tail: Range<Offset>,
     started_ns: u64,
@@ -107,6 +110,10 @@ impl<E: Env> Shard<E> {
                 Read::Cold(cold) => log.read_cold_or_retry(cold).await,
                 Read::Empty | Read::OutOfRange => return None,
             };
+            if read.as_ref().is_err_and(|error| error.kind() == Kind::Retry) {
+                self.env().sleep(BUFFER_RETRY).await;
+                continue;
+            }
             if let Err(error) = &read
                 && error.kind() == Kind::Corrupt
                 && is_wanted()

@@ -68,7 +68,28 @@ fn replica_log(start: i64, committed: i64, epochs: &[(i32, i64)]) -> ReplicaLog 
     let (last, start, committed) = (epochs.next(), Offset(start), Offset(committed));
     let (last_epoch, end) = (last.map(|it| it.0), last.map_or(start, |it| it.1));
     let earlier_epochs = std::array::from_fn(|_| epochs.next());
-    ReplicaLog::Present { last_epoch, start, end, committed, earlier_epochs, has_intact_tail: true }
+    ReplicaLog::Present {
+        last_epoch,
+        start,
+        end,
+        committed,
+        earlier_epochs,
+        has_intact_tail: true,
+        has_recorded_start: true,
+    }
+}
+
+/// The same log with a tail that could not be read, and with a start that was not recorded.
+fn doubtful(log: ReplicaLog) -> [ReplicaLog; 2] {
+    let mut logs = [log; 2];
+    if let [
+        ReplicaLog::Present { has_intact_tail, .. },
+        ReplicaLog::Present { has_recorded_start, .. },
+    ] = &mut logs
+    {
+        (*has_intact_tail, *has_recorded_start) = (false, false);
+    }
+    logs
 }
 
 #[test]
@@ -213,17 +234,26 @@ fn a_log_that_extends_the_eligible_one_leads_in_its_place() {
         (replica_log(5, 5, &[(1, 20), (3, 30)]), 3, "it has skipped that epoch"),
         (replica_log(5, 5, &[(1, 10), (2, 19), (3, 30)]), 3, "it lacks the last record"),
         (replica_log(4, 5, &[(1, 10), (2, 21)]), 3, "it has a deleted record"),
-        (replica_log(6, 6, &[(1, 10), (2, 21)]), 3, "it lacks the first record"),
+        (replica_log(6, 6, &[(1, 10), (2, 21)]), 1, "it has deleted the first record"),
     ] {
         assert_eq!(elect(waiting.clone(), other, eligible), leader, "{why}");
     }
     let longer = replica_log(5, 5, &[(1, 10), (2, 21)]);
     assert_eq!(elect(waiting.clone(), longer, replica_log(5, 5, &[])), 1, "the log was empty");
-    let mut unread = longer;
-    if let ReplicaLog::Present { has_intact_tail, .. } = &mut unread {
-        *has_intact_tail = false;
+    let (isr, emptied) = (Replicas::new(), [NodeId(3)][..].into());
+    let returned = PartitionState { eligible: isr.clone(), isr, emptied, ..waiting.clone() };
+    let ([unread, whole], [_, headless]) =
+        (doubtful(longer), doubtful(replica_log(6, 6, &[(1, 10), (2, 21)])));
+    for (other, leader, why) in [
+        (unread, 3, "its tail may be corrupt"),
+        (headless, 3, "it has lost the first record"),
+        (whole, 1, "it has the same start"),
+    ] {
+        assert_eq!(elect(waiting.clone(), other, eligible), leader, "{why}");
+        let mut all = logs(other, eligible);
+        all.reported.push((NodeId(2), ReplicaLog::Missing));
+        assert_eq!(hold(state.image(), returned.clone(), &all), leader, "after a return: {why}");
     }
-    assert_eq!(elect(waiting.clone(), unread, eligible), 3, "its tail may be corrupt");
     let given_up = PartitionState { unclean_epoch: Some(LeaderEpoch(3)), ..waiting.clone() };
     assert_eq!(elect(given_up, longer, eligible), 3, "an unclean election has dropped the tail");
     let restored = PartitionState { emptied: [NodeId(1)][..].into(), ..waiting.clone() };
