@@ -305,7 +305,8 @@ pub(crate) enum ReportedLog {
         /// The leader epochs with records before the last one, each with its end offset.
         earlier_epochs: [Option<(i32, i64)>; crate::limits::LOG_REPORT_EPOCHS],
         /// Whether the records from `committed` on have been read, and their checksums hold.
-        has_intact_tail: bool,
+        /// `None` while they are being read.
+        has_intact_tail: Option<bool>,
         /// Whether the records before `start` are known to have been deleted on purpose.
         has_recorded_start: bool,
     },

@@ -31,13 +31,19 @@ pub(crate) enum ReplicaLog {
         /// The leader epochs with records before the last one, each with its end offset.
         earlier_epochs: [Option<(LeaderEpoch, Offset)>; LOG_REPORT_EPOCHS],
         /// Whether the records from `committed` on have been read, and their checksums hold.
-        has_intact_tail: bool,
+        /// `None` while they are being read.
+        has_intact_tail: Option<bool>,
         /// Whether the records before `start` are known to have been deleted on purpose.
         has_recorded_start: bool,
     },
 }
 
 impl ReplicaLog {
+    fn is_longer_than(self, other: Self) -> bool {
+        let Self::Present { end, .. } = self else { return false };
+        matches!(other, Self::Present { end: it, .. } if end > it)
+    }
+
     /// Whether followers can copy this log, and it lacks no record at the start of `other` by
     /// accident.
     fn can_stand_in_for(self, other: Self) -> bool {
@@ -45,7 +51,7 @@ impl ReplicaLog {
             return false;
         };
         let starts_in_time = matches!(other, Self::Present { start: it, .. } if start <= it);
-        has_intact_tail && (has_recorded_start || starts_in_time)
+        has_intact_tail == Some(true) && (has_recorded_start || starts_in_time)
     }
 
     /// Whether this log is `other` with more records. An earlier start would bring deleted records
@@ -244,6 +250,7 @@ impl Election<'_> {
             && state.replicas.iter().all(|other| self.log_of(*other).is_some())
             && !self.lacks_committed(state, node)
             && !self.lacks_an_epoch(state, node)
+            && !self.awaits_a_tail(state, node)
     }
 
     /// The leader epoch of a log's last batch, unless an unclean election came after it.
@@ -252,14 +259,24 @@ impl Election<'_> {
         last_epoch.filter(|_| last_epoch >= state.unclean_epoch)
     }
 
-    /// Whether `node` may lead instead of `returned` if its log is longer. Both logs must end in
-    /// the same epoch, so that the longer one contains the other.
+    /// Whether `node` may lead instead of `returned`. Its log must be longer and end in the same
+    /// epoch, so that it contains the other.
     fn can_replace(&self, state: &PartitionState, node: NodeId, returned: NodeId) -> bool {
         let (epoch, logs) =
             (self.last_epoch(state, node), (self.log_of(node), self.log_of(returned)));
         epoch.is_some()
             && epoch == self.last_epoch(state, returned)
-            && matches!(logs, (Some(log), Some(other)) if log.can_stand_in_for(other))
+            && matches!(logs, (Some(log), Some(other))
+                if log.is_longer_than(other) && log.can_stand_in_for(other))
+    }
+
+    /// Whether a longer log of the same epoch is still being read. It may replace that of `node`.
+    fn awaits_a_tail(&self, state: &PartitionState, node: NodeId) -> bool {
+        self.logs.reported.iter().any(|(other, log)| {
+            matches!(log, ReplicaLog::Present { has_intact_tail: None, .. })
+                && self.last_epoch(state, *other) == self.last_epoch(state, node)
+                && self.log_of(node).is_some_and(|own| log.is_longer_than(own))
+        })
     }
 
     /// Whether a replica that has kept its disk has records of a later epoch. They may be

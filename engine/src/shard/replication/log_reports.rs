@@ -35,7 +35,7 @@ impl LogReports {
         image: &Image,
         id: TopicPartition,
         log: &Log<E>,
-        has_intact_tail: bool,
+        has_intact_tail: Option<bool>,
     ) {
         let (offsets, last_epoch) = (log.offsets(), log.latest_epoch().map(|epoch| epoch.0));
         let (end, committed) = (offsets.ack_end().0, offsets.high_watermark().0);

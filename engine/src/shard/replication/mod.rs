@@ -376,7 +376,7 @@ impl<E: Env> Shard<E> {
             } else {
                 Some(false)
             };
-            if let Some(is_intact) = is_intact {
+            if !replicator.tail_checks.delays_report_of(id, self.env().monotonic_ns()) {
                 replicator.log_reports.add_open(&image, id, &partition.log(), is_intact);
             }
         }

@@ -33,10 +33,9 @@ struct Check {
 }
 
 impl Check {
-    /// A read that is too slow counts as a failed one until it ends.
-    fn result(&self, now_ns: u64) -> Option<bool> {
-        let is_late = Duration::from_nanos(now_ns - self.started_ns) >= TAIL_CHECK_WAIT;
-        self.is_intact.or(is_late.then_some(false))
+    /// A report does not wait for a read that is too slow.
+    fn delays_report(&self, now_ns: u64) -> bool {
+        self.is_intact.is_none() && Duration::from_nanos(now_ns - self.started_ns) < TAIL_CHECK_WAIT
     }
 }
 
@@ -57,7 +56,12 @@ impl TailChecks {
 
     /// Whether a report of a log still waits for its check.
     pub(super) fn delays_a_report(&self, now_ns: u64) -> bool {
-        self.checks.borrow().values().any(|check| check.result(now_ns).is_none())
+        self.checks.borrow().values().any(|check| check.delays_report(now_ns))
+    }
+
+    /// The same for the report of one log.
+    pub(super) fn delays_report_of(&self, id: TopicPartition, now_ns: u64) -> bool {
+        self.checks.borrow().get(&id).is_some_and(|check| check.delays_report(now_ns))
     }
 
     fn is_wanted(&self, id: TopicPartition, tail: &Range<Offset>) -> bool {
@@ -67,23 +71,22 @@ impl TailChecks {
 
 impl<E: Env> Shard<E> {
     /// Whether a leaderless replica's records above its high watermark have been read without an
-    /// error. The first call starts that read, and the result is `None` while it is awaited.
+    /// error. The first call starts that read, and the result is `None` until it ends.
     pub(super) fn has_intact_tail(&self, partition: &Partition<E>) -> Option<bool> {
         let (offsets, all) = (partition.log().offsets(), &self.replicator().tail_checks);
         let tail = offsets.high_watermark().max(offsets.log_start())..offsets.ack_end();
         if tail.is_empty() {
             return Some(true);
         }
-        let now_ns = self.env().monotonic_ns();
         if !all.is_wanted(partition.id, &tail) {
             all.queue.borrow_mut().push_back((partition.id, tail.clone()));
-            let check = Check { tail, started_ns: now_ns, is_intact: None };
+            let check = Check { tail, started_ns: self.env().monotonic_ns(), is_intact: None };
             all.checks.borrow_mut().insert(partition.id, check);
             if !all.is_reading.replace(true) {
                 self.env().spawn(self.clone().read_tails());
             }
         }
-        all.checks.borrow().get(&partition.id)?.result(now_ns)
+        all.checks.borrow().get(&partition.id)?.is_intact
     }
 
     async fn read_tails(self) {

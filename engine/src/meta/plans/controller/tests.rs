@@ -74,22 +74,17 @@ fn replica_log(start: i64, committed: i64, epochs: &[(i32, i64)]) -> ReplicaLog 
         end,
         committed,
         earlier_epochs,
-        has_intact_tail: true,
+        has_intact_tail: Some(true),
         has_recorded_start: true,
     }
 }
 
-/// The same log with a tail that could not be read, and with a start that was not recorded.
-fn doubtful(log: ReplicaLog) -> [ReplicaLog; 2] {
-    let mut logs = [log; 2];
-    if let [
-        ReplicaLog::Present { has_intact_tail, .. },
-        ReplicaLog::Present { has_recorded_start, .. },
-    ] = &mut logs
-    {
-        (*has_intact_tail, *has_recorded_start) = (false, false);
+/// The same log with this state of its tail, and with a start that was not recorded.
+fn doubtful(mut log: ReplicaLog, is_intact: Option<bool>) -> ReplicaLog {
+    if let ReplicaLog::Present { has_intact_tail, has_recorded_start, .. } = &mut log {
+        (*has_intact_tail, *has_recorded_start) = (is_intact, false);
     }
-    logs
+    log
 }
 
 #[test]
@@ -240,20 +235,6 @@ fn a_log_that_extends_the_eligible_one_leads_in_its_place() {
     }
     let longer = replica_log(5, 5, &[(1, 10), (2, 21)]);
     assert_eq!(elect(waiting.clone(), longer, replica_log(5, 5, &[])), 1, "the log was empty");
-    let (isr, emptied) = (Replicas::new(), [NodeId(3)][..].into());
-    let returned = PartitionState { eligible: isr.clone(), isr, emptied, ..waiting.clone() };
-    let ([unread, whole], [_, headless]) =
-        (doubtful(longer), doubtful(replica_log(6, 6, &[(1, 10), (2, 21)])));
-    for (other, leader, why) in [
-        (unread, 3, "its tail may be corrupt"),
-        (headless, 3, "it has lost the first record"),
-        (whole, 1, "it has the same start"),
-    ] {
-        assert_eq!(elect(waiting.clone(), other, eligible), leader, "{why}");
-        let mut all = logs(other, eligible);
-        all.reported.push((NodeId(2), ReplicaLog::Missing));
-        assert_eq!(hold(state.image(), returned.clone(), &all), leader, "after a return: {why}");
-    }
     let given_up = PartitionState { unclean_epoch: Some(LeaderEpoch(3)), ..waiting.clone() };
     assert_eq!(elect(given_up, longer, eligible), 3, "an unclean election has dropped the tail");
     let restored = PartitionState { emptied: [NodeId(1)][..].into(), ..waiting.clone() };
@@ -264,4 +245,34 @@ fn a_log_that_extends_the_eligible_one_leads_in_its_place() {
     let moved = state.with_committed(&[unfenced]).expect("valid");
     let leader = hold(moved.image(), waiting.clone(), &logs(longer, eligible));
     assert_eq!(leader, 3, "a fence may have made the shorter log's end final");
+}
+
+#[test]
+fn a_longer_log_must_be_readable_and_have_all_first_records() {
+    let mut state = cluster("min.insync.replicas", "1");
+    round(&mut state, &[3]);
+    assert_eq!(round(&mut state, &[]), (-1, vec![], vec![3]));
+    let (image, alive) = (state.image(), &[NodeId(1), NodeId(3)]);
+    let topic = image.topic("topic").expect("made");
+    let (waiting, emptied) = (topic.partitions[0].clone(), [NodeId(3)][..].into());
+    let returned = PartitionState { eligible: Replicas::new(), emptied, ..waiting.clone() };
+    let (own, longer) = (replica_log(5, 5, &[(2, 20)]), replica_log(5, 5, &[(2, 21)]));
+    // The leaders if node 3 is eligible, and if it has come back with its volume.
+    for (other, leaders, why) in [
+        (doubtful(longer, Some(true)), [1, 1], "it has the same start"),
+        (doubtful(longer, Some(false)), [3, 3], "its tail is corrupt"),
+        (doubtful(longer, None), [3, -1], "its tail is still being read"),
+        (doubtful(own, None), [3, 3], "its tail does not matter"),
+        (replica_log(6, 6, &[(2, 21)]), [1, 1], "it has deleted the first record"),
+        (doubtful(replica_log(6, 6, &[(2, 21)]), Some(true)), [3, 3], "it has lost that record"),
+        (replica_log(4, 5, &[(2, 20)]), [3, 3], "it only has a deleted record more"),
+    ] {
+        let reported = vec![(NodeId(1), other), (NodeId(2), ReplicaLog::Missing), (NodeId(3), own)];
+        let logs = &KnownLogs { reported, ..KnownLogs::default() };
+        let elected = [waiting.clone(), returned.clone()].map(|mut partition| {
+            Election { image, topic, alive, logs, allows_unclean: false }.hold(&mut partition);
+            partition.leader.0
+        });
+        assert_eq!(elected, leaders, "{why}");
+    }
 }
