@@ -13,7 +13,7 @@ use millrace_tests::{
     wire::{self, ApiKey, Connection},
 };
 
-const LARGE_VALUE: [u8; 200_000] = [7; 200_000];
+static LARGE_VALUE: [u8; 200_000] = [7; 200_000];
 
 fn start() -> Broker {
     let options = Options::default().with("millrace.buffer.bytes", "4194304");
