@@ -288,6 +288,11 @@ fn a_restored_voter_is_sent_no_gap_after_the_leader_has_purged_its_log() {
 }
 
 #[test]
+fn a_voter_that_has_given_up_its_diverged_metadata_is_accepted_after_a_restart() {
+    run_two_mistakes(1_798_684_220).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
 fn a_torn_batch_on_a_replica_that_never_acknowledged_it_is_no_last_copy() {
     run_two_mistakes(1_798_662_380).unwrap_or_else(|violation| panic!("{violation}"));
 }

@@ -134,6 +134,8 @@ impl World {
         let has_joined = self.machines[at].process().is_some_and(|it| it.is_online());
         if at < VOTERS && has_joined && !self.is_online() {
             self.rejoin_diverged_metadata()?;
+        } else {
+            self.operator().has_restored_voter = at < VOTERS;
         }
         Ok(())
     }

@@ -44,6 +44,8 @@ pub struct Operator {
     taken_away: Records,
     /// Whether a request for an unclean election may be under way.
     has_asked: bool,
+    /// Whether a voter has joined on an old backup since the cluster last recovered.
+    has_restored_voter: bool,
     /// The last unclean election of each load that the operator knows of.
     elections: BTreeMap<usize, Option<LeaderEpoch>>,
 }
@@ -68,6 +70,7 @@ impl World {
             self.recover()?;
             self.await_acknowledgements()?;
             self.operator().has_asked = false;
+            self.operator().has_restored_voter = false;
             self.check_copies()?;
             self.check_served(&kept)?;
         }

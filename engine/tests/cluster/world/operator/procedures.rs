@@ -43,6 +43,7 @@ impl World {
                 self.ask_for_elections();
                 self.run_at_most(WAIT_MS, Self::is_healthy)?;
                 (0..self.loads.len()).try_for_each(|load| self.resolve_refusal(load))?;
+                self.restart_refused_voter()?;
             }
         }
         self.run_until("the cluster has recovered", Self::is_healthy).map_err(|violation| {
@@ -50,6 +51,22 @@ impl World {
             let quorums: Vec<_> = processes.map(|it| it.status().quorum()).collect();
             format!("{violation}; the nodes see these quorums: {quorums:?}")
         })
+    }
+
+    /// A restored voter can make the metadata diverge. If one side has then taken the other's
+    /// metadata, all partitions work, but the manual asks for one restart to end the refusal.
+    fn restart_refused_voter(&mut self) -> Result<(), String> {
+        let misses_a_voter = |at: &usize| {
+            let quorum = self.machines[*at].process().map(|it| it.status().quorum());
+            quorum.is_some_and(|it| it.members.iter().any(|it| it.is_voter && !it.is_reachable()))
+        };
+        let refused = (0..VOTERS).find(misses_a_voter).filter(|_| self.is_replicated());
+        let Some(at) = refused else { return Ok(()) };
+        if std::mem::take(&mut self.operator().has_restored_voter) {
+            self.stop(&[at])?;
+            self.start(&[at])?;
+        }
+        Ok(())
     }
 
     pub(super) fn ask_for_elections(&mut self) {
