@@ -313,6 +313,23 @@ fn the_benchmark_needs_only_its_topics_and_stores_no_secret() {
     assert!(matches!(again.status.code(), Some(0 | 3)), "{again:?}");
 }
 
+#[test]
+fn the_benchmark_says_that_it_may_not_delete_its_topics() {
+    let listeners = Listeners::default();
+    let broker = listeners.start(&AUTHORIZER);
+    let grant = "acls add --allow-principal User:alice --topic millrace-bench \
+        --resource-pattern-type prefixed --operation Create,Read,Write,DescribeConfigs";
+    done(&broker, &words(grant), "");
+    let file = listeners.properties(&listeners.login("SASL_SSL", "SCRAM-SHA-256"));
+    let load = words("bench run --duration=1 --warmup=0 --preheat=0 --rate=200 --partitions=1");
+    let flags = ["--command-config", &file, "--out", &listeners.path("out")];
+    let output = run(&[&load[..], &flags].concat(), "");
+    assert!(matches!(output.status.code(), Some(0 | 3)), "{output:?}");
+    assert!(done(&broker, &["topics", "list"], "").contains("millrace-bench-"));
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(said.contains("millrace-bench-* are still on the cluster"), "{said}");
+}
+
 struct Worker(Child);
 
 impl Worker {

@@ -10,7 +10,10 @@ use std::{
 
 use millrace_net::client::murmur2::murmur2;
 
-use super::{measurement::Measurement, read_back, summary};
+use super::{
+    measurement::{Measurement, TEMPORARY_TOPIC},
+    read_back, summary,
+};
 use crate::{
     latency::{Distribution, Interval, write_log},
     report,
@@ -76,6 +79,12 @@ impl Recorded {
                 "the signal ended the read of the records, so they were not checked for loss"
                     .to_owned(),
             );
+        }
+        if let Some(error) = loads.iter().find_map(|load| load.deletion_error.as_ref()) {
+            notices.push(format!(
+                "the temporary topics {TEMPORARY_TOPIC}* are still on the cluster, so delete them \
+                 yourself; the benchmark needs Delete on them: {error}"
+            ));
         }
         notices.retain(|it| !self.result.notices.contains(it));
         self.result.notices.extend(notices);

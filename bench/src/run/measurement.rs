@@ -87,6 +87,8 @@ pub struct Measurement {
     pub disk_was_idle: Option<bool>,
     /// How the names of its topics start, if they were deleted after the load.
     pub deleted: Option<String>,
+    /// Why its temporary topics could not be deleted.
+    pub deletion_error: Option<String>,
     /// The faults that were injected.
     pub faults: FaultLog,
     /// The schedule of the records, if there were faults.
@@ -175,13 +177,18 @@ pub fn measure(
         }
         groups::delete(&mut admin, job);
     }
-    // They hold nothing but this load; one that stays harms no figure.
     let temporary = topics.iter().filter(|topic| topic.is_new && scenario.topic.is_empty());
     let temporary: Vec<&str> = temporary.map(|topic| topic.name.as_str()).collect();
-    let is_deleted = !temporary.is_empty() && is_there && admin.delete_topics(&temporary).is_ok();
-    let deleted = is_deleted.then_some(prefix);
+    let deletion = (!temporary.is_empty() && is_there).then(|| delete(&mut admin, &temporary));
+    let deleted = matches!(deletion, Some(Ok(()))).then_some(prefix);
+    let deletion_error = deletion.and_then(Result::err).map(|error| error.to_string());
     let topic = topics.into_iter().next().unwrap_or_default();
-    Ok(Measurement { topic, broker, round_trip, deleted, ..measured? })
+    Ok(Measurement { topic, broker, round_trip, deleted, deletion_error, ..measured? })
+}
+
+/// Tries to delete all `topics`, and returns the first error.
+fn delete(admin: &mut Admin, topics: &[&str]) -> Result<()> {
+    admin.delete_topics(topics)?.into_iter().collect()
 }
 
 /// The error of a run whose progress callback wants no more.

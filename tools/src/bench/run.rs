@@ -350,8 +350,8 @@ impl Setup {
         if busy > 0 {
             notice!(
                 "millrace: the disk was not idle before {busy} of the loads, which may have raised \
-                 their latency; stop other programs that use it, and start any Kafka with \
-                 log.segment.delete.delay.ms=500 and log.initial.task.delay.ms=500"
+                 their latency; stop other programs that use it; if the broker is Kafka, start it \
+                 with log.segment.delete.delay.ms=500 and log.initial.task.delay.ms=500"
             );
         }
         let mut output = Output::new();
