@@ -8,6 +8,8 @@ use std::{
 
 use millrace_tests::{
     broker::{Broker, Options},
+    cluster::Cluster,
+    cluster_admin::STEADY,
     kernel::{self, Signal},
     speed,
     wire::{self, ApiKey, Connection},
@@ -95,4 +97,22 @@ fn idle_partitions_leave_buffers_for_appends_and_reads() {
             link.produce("wide", partition, &LARGE_VALUE)
         });
     }
+}
+
+#[test]
+fn batches_of_half_the_buffers_are_appended_and_replicated() {
+    let settings = [
+        ("millrace.buffer.bytes", "4194304"),
+        ("millrace.shards", "1"),
+        ("message.max.bytes", "2097152"),
+        ("min.insync.replicas", "2"),
+    ];
+    let mut cluster = Cluster::configure(&["127.0.0.1"; 2], 1, &[&STEADY[..], &settings].concat());
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    cluster.create_topic("large", &[&[1, 2]], &[]);
+    let values = [2_097_000, 10, 1_600_000, 2_097_000, 1_100_000].repeat(3);
+    let values: Vec<_> = values.into_iter().map(|bytes| "x".repeat(bytes)).collect();
+    values.iter().for_each(|value| _ = cluster.append("large", &[("key", value)]));
+    assert!(cluster.values("large") == values);
 }

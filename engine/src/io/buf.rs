@@ -130,11 +130,20 @@ impl Pool {
     /// largest class if none does: check [`TailBuf::capacity`]). `None` when the budget is spent.
     #[must_use]
     pub fn take(&self, bytes: usize) -> Option<TailBuf> {
+        self.take_with_overdraft(bytes, 0)
+    }
+
+    /// As [`Pool::take`], but the memory in use may exceed the budget by `overdraft_bytes`.
+    pub(crate) fn take_with_overdraft(
+        &self,
+        bytes: usize,
+        overdraft_bytes: usize,
+    ) -> Option<TailBuf> {
         let class =
             BUFFER_CLASS_BYTES.iter().position(|&size| size >= bytes).unwrap_or(CLASSES - 1);
         let size = BUFFER_CLASS_BYTES[class];
         let before = self.home.in_use_bytes.fetch_add(size, Ordering::Relaxed);
-        if before + size > self.budget_bytes() {
+        if before + size > self.budget_bytes().saturating_add(overdraft_bytes) {
             self.home.in_use_bytes.fetch_sub(size, Ordering::Relaxed);
             return None;
         }

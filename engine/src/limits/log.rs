@@ -223,6 +223,13 @@ pub const TIMESTAMP_READ_BYTES: usize = 64 << 10;
 /// Share of a shard's buffers that written tail chunks may hold for readers.
 pub const TAIL_BUDGET_SHARE: usize = 2;
 
+/// A batch of more than one part in this many of a shard's buffers may exceed their budget. A
+/// smaller one fits beside the stalled batches, the lent receive buffers and the logs' last blocks.
+pub(crate) const OVERDRAFT_BATCH_SHARE: usize = 16;
+
+/// It may do so only while the tails of its volume hold at most one part in this many.
+pub(crate) const OVERDRAFT_TAIL_SHARE: usize = 4;
+
 /// Bytes read ahead for one reader from disk, below which more are read: Kafka's default of
 /// `max.partition.fetch.bytes`, and what is cut off at its end.
 pub const READ_AHEAD_WINDOW_BYTES: usize = (1 << 20) + READ_CHUNK_BYTES;

@@ -138,16 +138,25 @@ impl Tail {
         self.held_bytes
     }
 
-    /// Sees to it that `bytes` can be appended, in a chunk of their own if `fresh`; `false` when
-    /// the pool has not got them.
-    pub(crate) fn reserve(&mut self, pool: &Pool, bytes: usize, fresh: bool, now_ms: i64) -> bool {
+    /// Reserves memory to append `bytes`, in a chunk of their own if `fresh`. Returns `false` if
+    /// that would exceed the pool's budget by more than `overdraft_bytes`.
+    pub(crate) fn reserve(
+        &mut self,
+        pool: &Pool,
+        bytes: usize,
+        overdraft_bytes: usize,
+        fresh: bool,
+        now_ms: i64,
+    ) -> bool {
         let open = self.chunks.back().filter(|chunk| !chunk.closed && !fresh);
         let mut free_bytes = open.map_or(0, |chunk| chunk.buffer.spare());
         free_bytes += self.spare.iter().map(TailBuf::spare).sum::<usize>();
         while free_bytes < bytes {
             self.adapt(pool, now_ms);
             let needed = (bytes - free_bytes).min(TAIL_CHUNK_MAX_BYTES);
-            let buffer = pool.take(self.chunk_bytes.max(needed)).or_else(|| pool.take(needed));
+            let buffer = pool
+                .take(self.chunk_bytes.max(needed))
+                .or_else(|| pool.take_with_overdraft(needed, overdraft_bytes));
             let Some(buffer) = buffer else {
                 self.spare.clear();
                 return false;

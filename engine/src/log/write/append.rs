@@ -11,7 +11,9 @@ use crate::{
     batch::{EndMarker, Header, TimestampType},
     error::Error,
     io::{Env, buf::Chain},
-    limits::{TAIL_CHUNK_MAX_BYTES, UNWRITTEN_PER_LOG_BYTES},
+    limits::{
+        OVERDRAFT_BATCH_SHARE, OVERDRAFT_TAIL_SHARE, TAIL_CHUNK_MAX_BYTES, UNWRITTEN_PER_LOG_BYTES,
+    },
     log::{
         producers::SequenceCheck,
         state::{FileOf, Shared, State, segment::Segment},
@@ -184,7 +186,7 @@ pub(super) fn reserve<E: Env>(
         return Err(AppendError::Busy);
     }
     let roll = is_roll_due(state, header, now_ms);
-    if !state.tail.reserve(&shared.pool, size, roll, now_ms) {
+    if !state.tail.reserve(&shared.pool, size, overdraft_bytes(shared, size), roll, now_ms) {
         return Err(AppendError::Busy);
     }
     if roll {
@@ -193,6 +195,18 @@ pub(super) fn reserve<E: Env>(
         state.active().guard = guard;
     }
     Ok(())
+}
+
+/// By how much a batch of `bytes` may exceed the pool's budget while it is copied into the tail.
+///
+/// A large batch may not fit twice beside the lent receive buffers, and its source is freed only
+/// after the copy. If the tails hold little, no write will free memory, so it would wait for ever.
+fn overdraft_bytes<E: Env>(shared: &Shared<E>, bytes: usize) -> usize {
+    let budget_bytes = shared.pool.budget_bytes();
+    let is_large = bytes > budget_bytes / OVERDRAFT_BATCH_SHARE;
+    let tails_hold_little =
+        || shared.volume.tail_budget().noted_bytes() <= budget_bytes / OVERDRAFT_TAIL_SHARE;
+    if is_large && tails_hold_little() { bytes } else { 0 }
 }
 
 /// Kafka's rule (`LogSegment.shouldRoll`): size, age by record timestamps, full index, or an offset

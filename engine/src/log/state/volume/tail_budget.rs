@@ -32,6 +32,11 @@ impl<E: Env> TailBudget<E> {
         self.evict_while(|_freed| self.noted_bytes.get() > self.budget_bytes);
     }
 
+    /// The memory of the chunks that appends have opened, and that are not evicted yet.
+    pub(crate) fn noted_bytes(&self) -> usize {
+        self.noted_bytes.get()
+    }
+
     /// Whether the chunks that cannot be evicted are beyond the budget.
     pub(crate) fn is_exceeded(&self) -> bool {
         self.noted_bytes.get() > self.budget_bytes
