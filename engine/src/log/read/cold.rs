@@ -14,7 +14,7 @@ use crate::{
         Disk, DiskFile, Env, OpenMode,
         buf::{Chain, Pool},
     },
-    limits::{DIRECT_ALIGNMENT_BYTES, READ_CHUNK_BYTES},
+    limits::{BATCH_SHARE, DIRECT_ALIGNMENT_BYTES, READ_CHUNK_BYTES},
     log::{
         format::{
             in_memory,
@@ -116,6 +116,7 @@ async fn read_segment<E: Env>(
             Err(_) if !is_current(shared, base, generation) => continue,
             Err(error) => {
                 let error = read_error(shared, base, &error);
+                report_if_too_large(shared, &walk, &error);
                 report_corruption(shared, base, &error);
                 return Err(error);
             }
@@ -159,6 +160,21 @@ fn report_corruption<E: Env>(shared: &Shared<E>, base: Offset, error: &Error) {
     let Some(segment) = state.segment(base) else { return };
     if segment.note_corruption() {
         crate::notice!(error: "millrace: {error}; these records cannot be served; {REMEDY}");
+    }
+}
+
+/// Tells the operator of a batch that was stored with a larger budget of buffers, and has found too
+/// few of them. Its readers try again and again, so each volume logs only the first such batch.
+fn report_if_too_large<E: Env>(shared: &Shared<E>, walk: &Walk<'_, FileOf<E>>, error: &Error) {
+    let Some(batch) = walk.first_header().filter(|_| error.kind() == Kind::Retry) else { return };
+    let (dir, offset, bytes) = (shared.dir.display(), batch.base_offset, batch.size_bytes());
+    let needed_bytes = bytes.saturating_mul(BATCH_SHARE);
+    if needed_bytes > shared.pool.full_budget_bytes() && shared.volume.note_too_large_batch() {
+        crate::notice!(
+            error: "millrace: {dir}: the {bytes} bytes of the batch at offset {offset} do not fit \
+             into the buffers, so consumers, followers and elections wait for it; raise \
+             millrace.buffer.bytes to at least {needed_bytes}"
+        );
     }
 }
 
@@ -547,6 +563,11 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             })
         });
         batch.map(Some).ok_or_else(|| scan::no_batch(self.from, position))
+    }
+
+    /// The header of the response's first batch, once the walk has found it.
+    fn first_header(&self) -> Option<Header> {
+        Header::from_chain(&self.chain, self.first?)
     }
 
     /// Whether a whole batch of the answer is there.

@@ -39,11 +39,19 @@ impl Check {
     }
 }
 
+/// A tail that waits for its turn.
+struct Unread {
+    id: TopicPartition,
+    tail: Range<Offset>,
+    /// The records of the tail before this offset are intact.
+    from: Offset,
+}
+
 /// The checks of one shard, which reads one tail at a time.
 #[derive(Default)]
 pub(super) struct TailChecks {
     checks: RefCell<BTreeMap<TopicPartition, Check>>,
-    queue: RefCell<VecDeque<(TopicPartition, Range<Offset>)>>,
+    queue: RefCell<VecDeque<Unread>>,
     is_reading: Cell<bool>,
 }
 
@@ -79,7 +87,8 @@ impl<E: Env> Shard<E> {
             return Some(true);
         }
         if !all.is_wanted(partition.id, &tail) {
-            all.queue.borrow_mut().push_back((partition.id, tail.clone()));
+            let unread = Unread { id: partition.id, tail: tail.clone(), from: tail.start };
+            all.queue.borrow_mut().push_back(unread);
             let check = Check { tail, started_ns: self.env().monotonic_ns(), is_intact: None };
             all.checks.borrow_mut().insert(partition.id, check);
             if !all.is_reading.replace(true) {
@@ -92,19 +101,30 @@ impl<E: Env> Shard<E> {
     async fn read_tails(self) {
         let all = &self.replicator().tail_checks;
         let next = || all.queue.borrow_mut().pop_front();
-        while let Some((id, tail)) = next() {
-            let is_intact = self.read_tail(id, &tail).await.is_some();
+        while let Some(Unread { id, tail, from }) = next() {
+            let reached = self.read_tail(id, &tail, from).await;
+            if let Some(from) = reached.filter(|it| *it < tail.end) {
+                // Its next batch may never fit into the buffers, so the other tails go first.
+                all.queue.borrow_mut().push_back(Unread { id, tail, from });
+                self.env().sleep(BUFFER_RETRY).await;
+                continue;
+            }
             if let Some(check) = all.checks.borrow_mut().get_mut(&id).filter(|it| it.tail == tail) {
-                check.is_intact = Some(is_intact);
+                check.is_intact = Some(reached.is_some());
             }
         }
         all.is_reading.set(false);
     }
 
-    /// Returns `None` if a read fails, or if the result is no longer needed.
-    async fn read_tail(&self, id: TopicPartition, tail: &Range<Offset>) -> Option<()> {
+    /// Reads until the end of the tail or until no buffer is free, and returns the offset that it
+    /// has reached. Returns `None` if a read fails, or if the result is no longer needed.
+    async fn read_tail(
+        &self,
+        id: TopicPartition,
+        tail: &Range<Offset>,
+        mut from: Offset,
+    ) -> Option<Offset> {
         let is_wanted = || self.replicator().tail_checks.is_wanted(id, tail);
-        let mut from = tail.start;
         while from < tail.end {
             let partition = self.find(id).filter(|_| is_wanted())?;
             let log = partition.log();
@@ -114,8 +134,7 @@ impl<E: Env> Shard<E> {
                 Read::Empty | Read::OutOfRange => return None,
             };
             if read.as_ref().is_err_and(|error| error.kind() == Kind::Retry) {
-                self.env().sleep(BUFFER_RETRY).await;
-                continue;
+                break;
             }
             if let Err(error) = &read
                 && error.kind() == Kind::Corrupt
@@ -128,7 +147,7 @@ impl<E: Env> Shard<E> {
             from = end_of(&read.ok()?).unwrap_or(tail.end);
             self.env().yield_now().await;
         }
-        Some(())
+        Some(from)
     }
 
     /// Only such a replica is disqualified for its tail. Any other may be the best one left for an

@@ -126,6 +126,7 @@ struct Memory<E: Env> {
     records: OnceCell<RecordCache>,
     opened_logs: Cell<u64>,
     read_counts: ReadCounts,
+    has_found_too_large_batch: Cell<bool>,
 }
 
 impl<E: Env> Volume<E> {
@@ -148,6 +149,7 @@ impl<E: Env> Volume<E> {
                 records: OnceCell::new(),
                 opened_logs: Cell::new(0),
                 read_counts: ReadCounts::default(),
+                has_found_too_large_batch: Cell::new(false),
             },
             reclaim: Reclaim::default(),
             recovery_sync: RecoverySync::default(),
@@ -259,6 +261,11 @@ impl<E: Env> Volume<E> {
     pub(in crate::log) fn next_log_key(&self) -> LogKey {
         let opened = &self.inner.memory.opened_logs;
         LogKey::new(opened.replace(opened.get() + 1))
+    }
+
+    /// Notes a stored batch that does not fit into the buffers. Returns whether it is the first.
+    pub(in crate::log) fn note_too_large_batch(&self) -> bool {
+        !self.inner.memory.has_found_too_large_batch.replace(true)
     }
 
     /// Where the reads of the volume's logs were served from.
