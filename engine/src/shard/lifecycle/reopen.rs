@@ -23,6 +23,8 @@ impl<E: Env> Shard<E> {
         partition: TopicPartition,
     ) -> Result<()> {
         self.inner.partitions.halt_if_closed().await;
+        // Recovery does not read sealed segments, so a log that was found corrupt may well open.
+        self.set_unopened_aside(partition).await;
         let directory = self.locate(topic, partition).await;
         self.open_in_or_note(topic, partition, directory).await
     }
@@ -91,7 +93,6 @@ impl<E: Env> Shard<E> {
         for _ in 0..REOPEN_ROUND {
             let Some(partition) = unopened.next() else { break };
             let Some(topic) = image.topic_by_id(partition.topic) else { continue };
-            self.set_unopened_aside(partition).await;
             match self.open_or_note(topic, partition).await {
                 Ok(()) => opened += 1,
                 Err(error) if error.is_final() => self.report_unopened(&error),
