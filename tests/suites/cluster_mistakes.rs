@@ -271,25 +271,97 @@ fn a_snapshot_of_the_last_run_is_not_elected_over_a_replica_that_crashed() {
 }
 
 #[test]
+fn a_snapshot_that_comes_back_waits_for_a_longer_log_whose_broker_has_died() {
+    let mut cluster = cluster_of(3, &[]);
+    cluster.create_topic("waiting", &[&[3, 2]], &[]);
+    write(&mut cluster, "waiting", &["one"]);
+    snapshot(cluster.node(3));
+    write(&mut cluster, "waiting", &["two"]);
+    cluster.node(2).kill();
+    cluster.wait_for_isr("waiting", &[3]);
+    stop(&mut cluster, &[3]);
+    fs::remove_dir_all(cluster.node(3).data_dir()).expect("our own folder");
+    [3, 2].into_iter().for_each(|id| cluster.node(id).start());
+    assert_no_leader(&mut cluster, "waiting");
+    // The pauses give the reports, and then a wrong election, time to happen.
+    thread::sleep(Duration::from_secs(1));
+    cluster.node(2).kill();
+    stop(&mut cluster, &[3]);
+    mount(cluster.node(3));
+    cluster.node(3).start();
+    thread::sleep(Duration::from_secs(1));
+    assert_no_leader(&mut cluster, "waiting");
+    cluster.node(2).start();
+    cluster.wait_for_isr("waiting", &[2, 3]);
+    assert_eq!(cluster.values("waiting"), ["one", "two"]);
+}
+
+#[test]
+fn a_tail_that_exceeds_lowered_buffers_holds_up_no_other_partition() {
+    let mut cluster = cluster_of(3, &[("millrace.shards", "1"), ("message.max.bytes", "8000000")]);
+    let (topics, large) = (["large", "small-a", "small-b", "small-c"], "x".repeat(5_000_000));
+    for topic in topics {
+        cluster.create_topic(topic, &[&[2, 3]], &[]);
+        write(&mut cluster, topic, &["one"]);
+    }
+    assert!(signal(cluster.node(3).pid(), Signal::Stop));
+    // Whichever tail is read first, a small one very likely comes after the large one.
+    for (topic, value) in topics.into_iter().zip([&*large, "tail", "tail", "tail"]) {
+        let tail = batch((-1, -1), &[("", value)]);
+        produce(cluster.node(2).address(), topic, (1, 100_000), &tail).expect("it is stored");
+    }
+    restart_only_node_3(&mut cluster, &topics);
+    stop(&mut cluster, &[3]);
+    start_once_without_volume(&mut cluster, &topics);
+    cluster.node(2).set("millrace.buffer.bytes", "4194304");
+    [2, 3].into_iter().for_each(|id| cluster.node(id).start());
+    topics[1..].iter().for_each(|topic| _ = cluster.wait_for_isr(topic, &[2, 3]));
+    eventually("the log names the remedy", || {
+        cluster.node(2).latest_log().contains("raise millrace.buffer.bytes").then_some(())
+    });
+    stop(&mut cluster, &[2]);
+    cluster.node(2).unset("millrace.buffer.bytes");
+    cluster.node(2).start();
+    cluster.wait_for_isr("large", &[2, 3]);
+    assert!(cluster.values("large") == ["one", &large]);
+}
+
+#[test]
 fn a_longer_log_is_not_elected_with_a_corrupt_tail_or_without_its_first_records() {
-    assert_damaged_longer_logs_lose(|_| {});
+    assert_damaged_longer_logs_lose(|_, _| {});
 }
 
 #[test]
 fn a_damaged_longer_log_is_not_elected_over_a_volume_that_has_come_back() {
-    assert_damaged_longer_logs_lose(|cluster| {
-        unmount(cluster.node(3));
-        cluster.node(3).start();
-        ["corrupt", "headless"].iter().for_each(|topic| assert_no_leader(cluster, topic));
-        stop(cluster, &[3]);
-        mount(cluster.node(3));
-    });
+    assert_damaged_longer_logs_lose(start_once_without_volume);
+}
+
+/// Node 3 is down before and after.
+fn start_once_without_volume(cluster: &mut Cluster, topics: &[&str]) {
+    unmount(cluster.node(3));
+    cluster.node(3).start();
+    topics.iter().for_each(|topic| assert_no_leader(cluster, topic));
+    stop(cluster, &[3]);
+    mount(cluster.node(3));
+}
+
+/// Kills the leader, node 2, and then its paused follower, node 3, which then runs alone.
+fn restart_only_node_3(cluster: &mut Cluster, topics: &[&str]) {
+    cluster.node(2).kill();
+    // The controller must see this kill first, or node 3 would lose its eligibility. After a long
+    // pause, it does not elect node 3 until that responds.
+    let controller = cluster.node(1).address();
+    let has_moved = |topic: &&str| partitions_at(controller, topic).iter().any(|it| it.leader != 2);
+    eventually("node 2 no longer leads", || topics.iter().all(has_moved).then_some(()));
+    cluster.node(3).kill();
+    cluster.node(3).start();
+    topics.iter().for_each(|topic| _ = cluster.wait_for_isr(topic, &[3]));
 }
 
 /// Only node 3 is eligible, and node 2 has longer logs. `meanwhile` runs while both are down.
-fn assert_damaged_longer_logs_lose(meanwhile: impl FnOnce(&mut Cluster)) {
+fn assert_damaged_longer_logs_lose(meanwhile: impl FnOnce(&mut Cluster, &[&str])) {
     let mut cluster = cluster_of(3, &[("auto.leader.rebalance.enable", "false")]);
-    let topics = ["corrupt", "headless"];
+    let topics = ["corrupt", "headless", "trimmed"];
     // Each batch gets its own segment, and recovery does not read the sealed ones.
     let apart = || thread::sleep(Duration::from_millis(20));
     for topic in topics {
@@ -305,15 +377,9 @@ fn assert_damaged_longer_logs_lose(meanwhile: impl FnOnce(&mut Cluster)) {
         produce(cluster.node(2).address(), topic, (1, 100_000), &tail).expect("it is stored");
         apart();
     }
-    cluster.node(2).kill();
-    // The controller must see this kill first, or node 3 would lose its eligibility.
-    let controller = cluster.node(1).address();
-    let has_moved = |topic| partitions_at(controller, topic).iter().any(|it| it.leader == 3);
-    eventually("node 3 is elected", || topics.into_iter().all(has_moved).then_some(()));
-    cluster.node(3).kill();
+    restart_only_node_3(&mut cluster, &topics);
+    cluster.admin().delete_records("trimmed", 0, 1).expect("deleted");
     // These clean stops leave only node 3 eligible, and no journal to repair the logs of node 2.
-    cluster.node(3).start();
-    topics.iter().for_each(|topic| _ = cluster.wait_for_isr(topic, &[3]));
     stop(&mut cluster, &[3]);
     cluster.node(2).start();
     stop(&mut cluster, &[2]);
@@ -326,14 +392,17 @@ fn assert_damaged_longer_logs_lose(meanwhile: impl FnOnce(&mut Cluster)) {
     for file in [first.with_file_name("durable-end"), first] {
         fs::remove_file(file).expect("our own file");
     }
-    meanwhile(&mut cluster);
+    meanwhile(&mut cluster, &topics);
     [2, 3].into_iter().for_each(|id| cluster.node(id).start());
     for topic in topics {
         assert_eq!(cluster.wait_for(topic, "it has a leader", |it| it.leader > 0).leader, 3);
         cluster.wait_for_isr(topic, &[2, 3]);
         write(&mut cluster, topic, &["three"]);
-        assert_eq!(cluster.values(topic), ["one", "two", "three"], "{topic}");
+        let start = usize::from(topic == "trimmed");
+        assert_eq!(cluster.values(topic), ["one", "two", "three"][start..], "{topic}");
     }
+    let log = cluster.node(2).latest_log();
+    assert!(log.matches("corrupt-0 is offline").count() <= 1, "it was opened again: {log}");
 }
 
 #[test]
