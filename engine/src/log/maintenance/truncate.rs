@@ -65,7 +65,11 @@ pub(crate) async fn close_and_truncate<E: Env>(
     let _paths = PathGuard::begin(shared).ok_or_else(refused)?;
     let outcome = truncate_files(shared, to, tail).await;
     delete::abandon(shared);
-    outcome.map_err(|error| Error::from_read(&dir, &error))
+    outcome.map_err(|error| match error.kind() {
+        // A read has found no free buffer. The log can be opened and truncated again later.
+        io::ErrorKind::OutOfMemory => Error::new(Kind::Full, format!("{dir}: {error}")),
+        _ => Error::from_read(&dir, &error),
+    })
 }
 
 async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset, tail: Tail) -> io::Result<()> {

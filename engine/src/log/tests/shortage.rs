@@ -303,3 +303,20 @@ fn a_log_is_listed_once_for_care() {
     world.sim.advance(Duration::from_secs(60));
     assert_eq!(world.volume.periodic_checks().len(), 0, "quiet, and recorded");
 }
+
+#[test]
+fn a_truncation_that_finds_no_buffer_can_be_repeated() {
+    let world = World::fresh();
+    let (log, _) = world.open(&Settings::default());
+    (0..3).for_each(|_| _ = world.append(&log, &[b"value"]));
+    let truncate = |log: Log<FakeEnv>| {
+        world.sim.block_on(async move { log.close_and_truncate(Offset(1)).await })
+    };
+    world.sim.disk().read_into(&Pool::new(0));
+    assert_eq!(truncate(log).map_err(|error| error.kind()), Err(Kind::Full));
+    world.sim.disk().read_into(&world.pool);
+    let (log, _) = world.open(&Settings::default());
+    assert_eq!(end(&log), Offset(3));
+    truncate(log).expect("truncated");
+    assert_eq!(end(&world.open(&Settings::default()).0), Offset(1));
+}

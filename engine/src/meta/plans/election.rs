@@ -45,21 +45,21 @@ impl ReplicaLog {
     }
 
     /// Whether followers can copy this log, and it lacks no record at the start of `other` by
-    /// accident. An earlier start would bring deleted records back.
+    /// accident.
     fn can_stand_in_for(self, other: Self) -> bool {
         let Self::Present { start, has_intact_tail, has_recorded_start, .. } = self else {
             return false;
         };
-        let Self::Present { start: other_start, .. } = other else { return false };
-        has_intact_tail == Some(true)
-            && (start == other_start || start > other_start && has_recorded_start)
+        let starts_in_time = matches!(other, Self::Present { start: it, .. } if start <= it);
+        has_intact_tail == Some(true) && (has_recorded_start || starts_in_time)
     }
 
-    /// Whether this log is `other` with more records at its end.
+    /// Whether this log is `other` with more records. An earlier start would bring deleted records
+    /// back.
     fn extends(self, other: Self) -> bool {
         let (
-            Self::Present { last_epoch, committed, earlier_epochs, .. },
-            Self::Present { last_epoch: other_epoch, end: other_end, .. },
+            Self::Present { last_epoch, start, end, committed, earlier_epochs, .. },
+            Self::Present { last_epoch: other_epoch, start: other_start, end: other_end, .. },
         ) = (self, other)
         else {
             return false;
@@ -70,7 +70,7 @@ impl ReplicaLog {
                 .iter()
                 .flatten()
                 .any(|it| Some(it.0) == other_epoch && it.1 >= other_end);
-        shares_its_end && last_epoch >= other_epoch && self.is_longer_than(other)
+        shares_its_end && last_epoch >= other_epoch && end > other_end && start >= other_start
     }
 }
 
@@ -251,7 +251,6 @@ impl Election<'_> {
             && !self.lacks_committed(state, node)
             && !self.lacks_an_epoch(state, node)
             && !self.awaits_a_tail(state, node)
-            && !self.awaits_a_replacement(state, node)
     }
 
     /// The leader epoch of a log's last batch, unless an unclean election came after it.
@@ -278,13 +277,6 @@ impl Election<'_> {
                 && self.last_epoch(state, *other) == self.last_epoch(state, node)
                 && self.log_of(node).is_some_and(|own| log.is_longer_than(own))
         })
-    }
-
-    /// Whether a log that may replace that of `node` is on a broker that cannot lead now. That
-    /// broker may be starting, sick, or dead since its report.
-    fn awaits_a_replacement(&self, state: &PartitionState, node: NodeId) -> bool {
-        let mut absent = state.replicas.iter().filter(|it| !self.alive.contains(it));
-        absent.any(|other| self.can_replace(state, *other, node))
     }
 
     /// Whether a replica that has kept its disk has records of a later epoch. They may be
