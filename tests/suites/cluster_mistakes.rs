@@ -361,7 +361,7 @@ fn restart_only_node_3(cluster: &mut Cluster, topics: &[&str]) {
 /// Only node 3 is eligible, and node 2 has longer logs. `meanwhile` runs while both are down.
 fn assert_damaged_longer_logs_lose(meanwhile: impl FnOnce(&mut Cluster, &[&str])) {
     let mut cluster = cluster_of(3, &[("auto.leader.rebalance.enable", "false")]);
-    let topics = ["corrupt", "headless", "trimmed"];
+    let topics = ["corrupt", "headless"];
     // Each batch gets its own segment, and recovery does not read the sealed ones.
     let apart = || thread::sleep(Duration::from_millis(20));
     for topic in topics {
@@ -378,7 +378,6 @@ fn assert_damaged_longer_logs_lose(meanwhile: impl FnOnce(&mut Cluster, &[&str])
         apart();
     }
     restart_only_node_3(&mut cluster, &topics);
-    cluster.admin().delete_records("trimmed", 0, 1).expect("deleted");
     // These clean stops leave only node 3 eligible, and no journal to repair the logs of node 2.
     stop(&mut cluster, &[3]);
     cluster.node(2).start();
@@ -398,8 +397,7 @@ fn assert_damaged_longer_logs_lose(meanwhile: impl FnOnce(&mut Cluster, &[&str])
         assert_eq!(cluster.wait_for(topic, "it has a leader", |it| it.leader > 0).leader, 3);
         cluster.wait_for_isr(topic, &[2, 3]);
         write(&mut cluster, topic, &["three"]);
-        let start = usize::from(topic == "trimmed");
-        assert_eq!(cluster.values(topic), ["one", "two", "three"][start..], "{topic}");
+        assert_eq!(cluster.values(topic), ["one", "two", "three"], "{topic}");
     }
     let log = cluster.node(2).latest_log();
     assert!(log.matches("corrupt-0 is offline").count() <= 1, "it was opened again: {log}");

@@ -251,6 +251,7 @@ impl Election<'_> {
             && !self.lacks_committed(state, node)
             && !self.lacks_an_epoch(state, node)
             && !self.awaits_a_tail(state, node)
+            && !self.awaits_a_replacement(state, node)
     }
 
     /// The leader epoch of a log's last batch, unless an unclean election came after it.
@@ -260,7 +261,8 @@ impl Election<'_> {
     }
 
     /// Whether `node` may lead instead of `returned`. Its log must be longer and end in the same
-    /// epoch, so that it contains the other.
+    /// epoch, so that it contains the other. It may start earlier, because `returned` may be a
+    /// snapshot of a follower whose retention ran first.
     fn can_replace(&self, state: &PartitionState, node: NodeId, returned: NodeId) -> bool {
         let (epoch, logs) =
             (self.last_epoch(state, node), (self.log_of(node), self.log_of(returned)));
@@ -277,6 +279,14 @@ impl Election<'_> {
                 && self.last_epoch(state, *other) == self.last_epoch(state, node)
                 && self.log_of(node).is_some_and(|own| log.is_longer_than(own))
         })
+    }
+
+    /// Whether the longest log that may replace that of `node` is only on brokers that cannot lead
+    /// now. They may be starting, sick, or dead since their reports.
+    fn awaits_a_replacement(&self, state: &PartitionState, node: NodeId) -> bool {
+        let longer = state.replicas.iter().filter(|it| self.can_replace(state, **it, node));
+        let best = longer.max_by_key(|it| (self.rank(state, **it), self.alive.contains(it)));
+        best.is_some_and(|it| !self.alive.contains(it))
     }
 
     /// Whether a replica that has kept its disk has records of a later epoch. They may be

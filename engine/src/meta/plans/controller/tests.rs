@@ -266,7 +266,7 @@ fn a_longer_log_must_be_readable_and_have_all_first_records() {
         (replica_log(6, 6, &[(2, 21)]), [1, 1], "it has deleted the first record"),
         (doubtful(replica_log(6, 6, &[(2, 21)]), Some(true)), [3, 3], "it has lost that record"),
         (replica_log(4, 5, &[(2, 20)]), [3, 3], "it only has a deleted record more"),
-        (replica_log(4, 5, &[(2, 21)]), [3, 3], "it also has a deleted record"),
+        (replica_log(4, 5, &[(2, 21)]), [3, 1], "retention may have run on a snapshot"),
     ] {
         let reported = vec![(NodeId(1), other), (NodeId(2), ReplicaLog::Missing), (NodeId(3), own)];
         let logs = &KnownLogs { reported, ..KnownLogs::default() };
@@ -277,11 +277,17 @@ fn a_longer_log_must_be_readable_and_have_all_first_records() {
         assert_eq!(elected, leaders, "{why}");
     }
     // Node 2 has reported its log, but cannot lead now.
-    for (absent, leader) in [(longer, -1), (doubtful(longer, Some(false)), 3), (own, 3)] {
-        let reported = vec![(NodeId(1), own), (NodeId(2), absent), (NodeId(3), own)];
+    for (running, absent, leader) in [
+        (own, longer, -1),
+        (longer, replica_log(5, 5, &[(2, 22)]), -1),
+        (longer, longer, 1),
+        (own, doubtful(longer, Some(false)), 3),
+        (own, own, 3),
+    ] {
+        let reported = vec![(NodeId(1), running), (NodeId(2), absent), (NodeId(3), own)];
         let (logs, mut partition) =
             (&KnownLogs { reported, ..KnownLogs::default() }, returned.clone());
         Election { image, topic, alive, logs, allows_unclean: false }.hold(&mut partition);
-        assert_eq!(partition.leader.0, leader, "{absent:?}");
+        assert_eq!(partition.leader.0, leader, "{running:?} and {absent:?}");
     }
 }
