@@ -67,7 +67,10 @@ pub(crate) async fn close_and_truncate<E: Env>(
     delete::abandon(shared);
     outcome.map_err(|error| match error.kind() {
         // A read has found no free buffer. The log can be opened and truncated again later.
-        io::ErrorKind::OutOfMemory => Error::new(Kind::Full, format!("{dir}: {error}")),
+        io::ErrorKind::OutOfMemory => Error::new(
+            Kind::Full,
+            format!("{dir}: {error}; if this repeats, raise millrace.buffer.bytes"),
+        ),
         _ => Error::from_read(&dir, &error),
     })
 }
