@@ -183,7 +183,8 @@ pub(crate) const LOG_REPORT_EPOCHS: usize = 3;
 /// How long an election waits after a replica's report for other brokers that are starting.
 pub(crate) const LOG_REPORT_WAIT: Duration = Duration::from_secs(5);
 
-/// The same for an unclean election, which also waits for brokers with slow disks.
+/// The same for an unclean election, which also waits for brokers with slow disks. A clean
+/// election waits as long for the read of a longer log's tail.
 pub(crate) const UNCLEAN_LOG_REPORT_WAIT: Duration = Duration::from_secs(60);
 
 /// How long a replica's report waits for the read of its uncommitted tail. It must leave the report

@@ -44,14 +44,19 @@ impl ReplicaLog {
         matches!(other, Self::Present { end: it, .. } if end > it)
     }
 
-    /// Whether followers can copy this log, and it lacks no record at the start of `other` by
-    /// accident.
-    fn can_stand_in_for(self, other: Self) -> bool {
-        let Self::Present { start, has_intact_tail, has_recorded_start, .. } = self else {
-            return false;
-        };
-        let starts_in_time = matches!(other, Self::Present { start: it, .. } if start <= it);
-        has_intact_tail == Some(true) && (has_recorded_start || starts_in_time)
+    /// Whether followers can copy this log.
+    fn is_readable(self) -> bool {
+        matches!(self, Self::Present { has_intact_tail: Some(true), .. })
+    }
+
+    fn is_being_read(self) -> bool {
+        matches!(self, Self::Present { has_intact_tail: None, .. })
+    }
+
+    /// Whether this log has the first records of `other`, or has deleted them on purpose.
+    fn covers_start_of(self, other: Self) -> bool {
+        let Self::Present { start, has_recorded_start, .. } = self else { return false };
+        has_recorded_start || matches!(other, Self::Present { start: it, .. } if start <= it)
     }
 
     /// Whether this log is `other` with more records. An earlier start would bring deleted records
@@ -80,7 +85,7 @@ pub(crate) struct KnownLogs {
     pub(crate) reported: Vec<(NodeId, ReplicaLog)>,
     /// The running brokers that are still given time to report and to be unfenced.
     pub(crate) awaited: Replicas,
-    /// The same for an unclean election, which waits longer and also for sick brokers.
+    /// The same with a longer wait and with sick brokers, for unclean elections and slow tails.
     pub(crate) responding: Replicas,
     /// The brokers that are known to have had later disks than their current ones.
     pub(crate) old_copies: Replicas,
@@ -133,7 +138,11 @@ impl Election<'_> {
                 || returned.is_some_and(|it| it == node || self.can_replace(state, node, it))
         };
         let complete = self.best(state, &self.logs.awaited, is_clean);
-        let clean = complete.map(|node| self.best_extension(state, node).unwrap_or(node));
+        let extension = complete.and_then(|node| self.best_extension(state, node));
+        if extension.and_then(|node| self.log_of(node)).is_some_and(ReplicaLog::is_being_read) {
+            return;
+        }
+        let clean = extension.or(complete);
         let is_forced = is_planted(AnyBug::ElectWhenAllAreEmpty)
             && state.replicas.iter().all(|node| state.emptied.contains(node));
         let responding = &self.logs.responding;
@@ -178,15 +187,20 @@ impl Election<'_> {
     /// The running replica with the best log that extends that of `node`. It has every committed
     /// record of that log. Its further records are either uncommitted, and harmless, or `node` runs
     /// on a snapshot and has lost them. A crash sets the high watermarks back, so they cannot tell.
+    /// A log whose tail is still being read counts for a limited time, because its disk may hang.
     fn best_extension(&self, state: &PartitionState, node: NodeId) -> Option<NodeId> {
         // A seal or a fence declares the ISR's log end final without writing a record, so an
         // uncommitted tail must not come back.
         let log = self.log_of(node).filter(|_| !self.image.has_mirror_record(self.topic.id))?;
         self.best(state, &self.logs.awaited, |other| {
+            let Some(longer) = self.log_of(other) else { return false };
+            let is_awaited = longer.is_being_read() && self.logs.responding.contains(&other);
             !state.emptied.contains(&other)
                 && !self.logs.old_copies.contains(&other)
                 && self.last_epoch(state, other).is_some()
-                && self.log_of(other).is_some_and(|it| it.extends(log) && it.can_stand_in_for(log))
+                && longer.extends(log)
+                && longer.covers_start_of(log)
+                && (longer.is_readable() || is_awaited)
         })
     }
 
@@ -269,13 +283,13 @@ impl Election<'_> {
         epoch.is_some()
             && epoch == self.last_epoch(state, returned)
             && matches!(logs, (Some(log), Some(other))
-                if log.is_longer_than(other) && log.can_stand_in_for(other))
+                if log.is_longer_than(other) && log.is_readable() && log.covers_start_of(other))
     }
 
     /// Whether a longer log of the same epoch is still being read. It may replace that of `node`.
     fn awaits_a_tail(&self, state: &PartitionState, node: NodeId) -> bool {
         self.logs.reported.iter().any(|(other, log)| {
-            matches!(log, ReplicaLog::Present { has_intact_tail: None, .. })
+            log.is_being_read()
                 && self.last_epoch(state, *other) == self.last_epoch(state, node)
                 && self.log_of(node).is_some_and(|own| log.is_longer_than(own))
         })

@@ -261,7 +261,7 @@ fn a_longer_log_must_be_readable_and_have_all_first_records() {
     for (other, leaders, why) in [
         (doubtful(longer, Some(true)), [1, 1], "it has the same start"),
         (doubtful(longer, Some(false)), [3, 3], "its tail is corrupt"),
-        (doubtful(longer, None), [3, -1], "its tail is still being read"),
+        (doubtful(longer, None), [3, -1], "its tail was not read in time"),
         (doubtful(own, None), [3, 3], "its tail does not matter"),
         (replica_log(6, 6, &[(2, 21)]), [1, 1], "it has deleted the first record"),
         (doubtful(replica_log(6, 6, &[(2, 21)]), Some(true)), [3, 3], "it has lost that record"),
@@ -275,6 +275,19 @@ fn a_longer_log_must_be_readable_and_have_all_first_records() {
             partition.leader.0
         });
         assert_eq!(elected, leaders, "{why}");
+    }
+    // The time for reading tails is not over. Node 2 is fenced, as after its disk has hung.
+    for (running, fenced, leader) in [
+        (doubtful(longer, None), own, -1),
+        (doubtful(longer, Some(false)), own, 3),
+        (doubtful(own, None), own, 3),
+        (own, doubtful(longer, None), 3),
+    ] {
+        let reported = vec![(NodeId(1), running), (NodeId(2), fenced), (NodeId(3), own)];
+        let (responding, mut partition) = (waiting.replicas.clone(), waiting.clone());
+        let logs = &KnownLogs { reported, responding, ..KnownLogs::default() };
+        Election { image, topic, alive, logs, allows_unclean: false }.hold(&mut partition);
+        assert_eq!(partition.leader.0, leader, "{running:?} and {fenced:?}");
     }
     // Node 2 has reported its log, but cannot lead now.
     for (running, absent, leader) in [
