@@ -29,7 +29,10 @@ pub use self::chain::Chain;
 pub(in crate::io) use self::prefault::Prefault;
 use self::{
     budget::Budget,
-    memory::{Growth, HUGE_PAGE_BYTES, HugePage, PageSize, discard_pages, free_block, new_block},
+    memory::{
+        Growth, HUGE_PAGE_BYTES, HugePage, PageSize, discard_pages, free_block, new_block,
+        new_padded_block,
+    },
 };
 use super::{cache_budget::CacheAccount, sys};
 use crate::limits::{
@@ -56,6 +59,8 @@ struct Block {
     class: usize,
     /// What its memory is a part of; `None` for the allocator's.
     page: Option<Arc<HugePage>>,
+    /// The start of the allocation, if the block is an aligned part of a larger one.
+    padded: Option<NonNull<u8>>,
     /// The pool that lent the block out; `None` for a cached or unpooled one, so that a cached
     /// block does not keep its pool alive.
     home: Option<Arc<Home>>,
@@ -239,7 +244,7 @@ impl TailBuf {
     #[must_use]
     pub fn unpooled(bytes: usize) -> Self {
         let capacity = bytes.max(1).next_multiple_of(DIRECT_ALIGNMENT_BYTES);
-        Self { block: new_block(capacity, 0), length: 0 }
+        Self { block: new_padded_block(capacity), length: 0 }
     }
 
     /// As [`TailBuf::unpooled`], filled with zeros.

@@ -78,7 +78,7 @@ impl HugePage {
             let mapping = page.as_ref()?.0;
             // SAFETY: the block lies in the mapping.
             let memory = unsafe { mapping.add(at * capacity) };
-            Some(block_at(memory, capacity, class, page.clone()))
+            Some(block_at(memory, capacity, class, page.clone(), None))
         })
     }
 
@@ -127,11 +127,27 @@ fn block_layout(capacity: usize) -> Layout {
 
 /// A block of the allocator's memory, with one reference.
 pub(super) fn new_block(capacity: usize, class: usize) -> NonNull<Block> {
-    let layout = block_layout(capacity);
+    block_at(allocate(block_layout(capacity)), capacity, class, None, None)
+}
+
+/// As [`new_block`], for a block that no pool reuses. glibc needs more than a freed aligned
+/// allocation to serve the next one, so frequent ones fragment its heap.
+pub(super) fn new_padded_block(capacity: usize) -> NonNull<Block> {
+    let start = allocate(padded_layout(capacity));
+    let address = start.addr().get();
+    // SAFETY: the allocation is one alignment unit longer than the block.
+    let memory = unsafe { start.add(address.next_multiple_of(DIRECT_ALIGNMENT_BYTES) - address) };
+    block_at(memory, capacity, 0, None, Some(start))
+}
+
+fn padded_layout(capacity: usize) -> Layout {
+    let bytes = capacity.saturating_add(DIRECT_ALIGNMENT_BYTES);
+    Layout::array::<u8>(bytes).expect("a block fits into the address space")
+}
+
+fn allocate(layout: Layout) -> NonNull<u8> {
     // SAFETY: the layout is not empty: callers round zero up to one alignment unit.
-    let memory = unsafe { alloc(layout) };
-    let Some(memory) = NonNull::new(memory) else { handle_alloc_error(layout) };
-    block_at(memory, capacity, class, None)
+    NonNull::new(unsafe { alloc(layout) }).unwrap_or_else(|| handle_alloc_error(layout))
 }
 
 fn block_at(
@@ -139,9 +155,11 @@ fn block_at(
     capacity: usize,
     class: usize,
     page: Option<Arc<HugePage>>,
+    padded: Option<NonNull<u8>>,
 ) -> NonNull<Block> {
     let (references, (home, cache, is_spliced)) = (AtomicUsize::new(1), Default::default());
-    let block = Block { references, memory, capacity, class, page, home, cache, is_spliced };
+    let block =
+        Block { references, memory, capacity, class, page, padded, home, cache, is_spliced };
     NonNull::from(Box::leak(Box::new(block)))
 }
 
@@ -189,6 +207,10 @@ pub(super) fn free_block(block: NonNull<Block>) {
         unsafe { libc::madvise(block.memory.as_ptr().cast(), block.capacity, libc::MADV_DONTNEED) };
         return;
     }
+    let (start, layout) = match block.padded {
+        Some(start) => (start, padded_layout(block.capacity)),
+        None => (block.memory, block_layout(block.capacity)),
+    };
     // SAFETY: the memory was allocated with this layout and no handle to it is left.
-    unsafe { dealloc(block.memory.as_ptr(), block_layout(block.capacity)) };
+    unsafe { dealloc(start.as_ptr(), layout) };
 }

@@ -14,6 +14,15 @@ fn a_block_returns_to_its_pool_from_any_thread() {
 }
 
 #[test]
+fn an_unpooled_block_is_aligned_for_direct_io() {
+    let sizes = [1, 4096, 4097, 1 << 20];
+    for (slice, bytes) in sizes.map(|bytes| (Slice::copy_of(&vec![7; bytes]), bytes)) {
+        assert_eq!(slice.as_ptr().addr() % 4096, 0);
+        assert_eq!(slice[..], vec![7; bytes]);
+    }
+}
+
+#[test]
 fn the_budget_is_an_answer() {
     let pool = Pool::new(8192);
     let first = pool.take(1).expect("within budget");
