@@ -230,6 +230,9 @@ pub(crate) const OVERDRAFT_BATCH_SHARE: usize = 16;
 /// It may do so only while the tails of its volume hold at most one part in this many.
 pub(crate) const OVERDRAFT_TAIL_SHARE: usize = 4;
 
+/// The wakers that an event keeps for dropped waits, beyond one for each wait in progress.
+pub(crate) const ABANDONED_WAKERS: usize = 64;
+
 /// Bytes read ahead for one reader from disk, below which more are read: Kafka's default of
 /// `max.partition.fetch.bytes`, and what is cut off at its end.
 pub const READ_AHEAD_WINDOW_BYTES: usize = (1 << 20) + READ_CHUNK_BYTES;

@@ -181,6 +181,7 @@ const SMALLVEC: &[&str] = &[
     "engine/src/io/buf/chain.rs",
     "engine/src/io/sys.rs",
     "engine/src/group/members/mod.rs",
+    "engine/src/log/event.rs",
     "engine/src/log/producers/mod.rs",
     "engine/src/log/format/snapshot.rs",
     "engine/src/log/state/tail.rs",
