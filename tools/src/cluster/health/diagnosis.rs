@@ -133,9 +133,11 @@ impl Diagnosis {
             match survey.brokers.get(&id) {
                 None => {
                     let advice = format!(
-                        "Start it. If its disk has died, give it an empty one. If it runs, its \
-                         log says why it is fenced. If it is gone for good, move its replicas \
-                         away and unregister it: `millrace cluster decommission --broker {id}`."
+                        "Start it. If its disk has died, give it an empty one. If it exits or \
+                         stays fenced, its log says why. Do not empty it then, because it may \
+                         have the last copy of records. If it is gone for good, move its \
+                         replicas away and unregister it: `millrace cluster decommission \
+                         --broker {id}`."
                     );
                     self.add(
                         "broker_offline",
@@ -321,7 +323,7 @@ const OF_PARTITIONS: [(&str, &str, &str); 5] = [
         "partitions_under_min_isr",
         "below min.insync.replicas, so writes with acks=all fail",
         "Bring back the replicas on BROKERS. If they run, check their disks and network. They \
-         catch up by themselves.",
+         catch up by themselves, unless their logs say `refuses to drop` (see docs/recovery.md).",
     ),
     (
         "partitions_follower_unresponsive",
