@@ -51,9 +51,8 @@ pub(super) fn can_lose(acks: &str, facts: &BTreeMap<String, String>) -> String {
             "A record is on at least {least} of {replicas} replicas, and is lost only if all of \
              those are."
         ),
-        None => {
-            "A record is on every in-sync replica, and is lost only if all of those are.".to_owned()
-        }
+        None => "A record is on every in-sync replica, and is lost only if all of them are lost."
+            .to_owned(),
     };
     let power = match number("flush.messages") {
         Some(1) => " Records are fsynced first, so a power cut loses none.",

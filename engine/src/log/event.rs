@@ -17,6 +17,7 @@ use crate::limits::ABANDONED_WAKERS;
 #[derive(Default)]
 pub(crate) struct Event {
     /// A waker outlives its wait, because a hand-written future may start a new wait at each poll.
+    /// More than [`ABANDONED_WAKERS`] such futures on one event would wake each other in turn.
     wakers: RefCell<SmallVec<[Waker; 2]>>,
     /// The number of waits that have not been dropped yet.
     waits: Cell<usize>,
