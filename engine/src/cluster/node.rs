@@ -112,7 +112,9 @@ impl Node {
         let checkpoint = checkpoints.read().await.filter(|_| shared.runs().has_been_online());
         let (peers, seeds) = (shared.peers().clone(), &shared.options().member.seeds);
         let file = Box::new(DiskQuorumFile::new(disk, &directory));
-        let starting = Quorum::start(file, checkpoint, seeds, peers, metadata.clone());
+        // Only brokers register their runs.
+        let run = shared.runs().oldest().filter(|_| shared.options().registration.is_some());
+        let starting = Quorum::start(file, checkpoint, run, seeds, peers, metadata.clone());
         let quorum = Rc::new(runtime.clone().enter(Box::pin(starting)).await?);
         quorum.announce(&cluster_id, None);
         membership::announce_log(shared, quorum.view().log_end);

@@ -116,11 +116,15 @@ impl Runs {
     /// corrupt file proves nothing, and neither does a number of a release before 0.4.0.
     pub(super) fn is_old_copy(&self, registered: u64) -> bool {
         let awaited = self.previous.get().unwrap_or(registered) / RUN_NUMBER_STEP * RUN_NUMBER_STEP;
-        let oldest = self.found.iter().filter(|run| run.number > 0).map(|run| run.number).min();
         self.has_foreign
-            || oldest.is_some_and(|it| {
+            || self.oldest().is_some_and(|it| {
                 it < awaited || (it > RUN_NUMBER_STEP && it % RUN_NUMBER_STEP != 0)
             })
+    }
+
+    /// The lowest valid run number that the directories had at the start.
+    pub(super) fn oldest(&self) -> Option<u64> {
+        self.found.iter().map(|run| run.number).filter(|number| *number > 0).min()
     }
 
     pub(super) fn number(&self) -> Option<u64> {

@@ -127,6 +127,15 @@ impl Waiting {
                 self.problems(view, seeds)
             );
         }
+        if let Some(node) = self.node.quorum().and_then(|it| it.blocking_old_copy()) {
+            return crate::notice!(
+                "millrace: waiting for the quorum; node {node} runs on an old copy of its disk, so \
+                 an absent voter may have the only current metadata{}; start the other voters \
+                 with their own disks, or if those are lost, run `millrace cluster \
+                 recover-quorum` (see docs/recovery.md)",
+                self.problems(view, seeds)
+            );
+        }
         let has_log = |(_, it): &(_, Contact)| it.heartbeat.iter().any(|it| it.log_end > 0);
         let is_new = view.log_end == 0 && !seeds.iter().any(has_log);
         let needed =

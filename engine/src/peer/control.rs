@@ -137,6 +137,8 @@ pub(crate) struct Position {
     /// Whether its log has had a topic at any time since it started.
     pub(crate) has_topics: bool,
     pub(crate) state: QuorumState,
+    /// The run that its log directories are from. `None` if that is unknown, or once it has joined.
+    pub(crate) run: Option<u64>,
     /// `None` unless it is the controller.
     pub(crate) level: Option<SupportedLevel>,
 }

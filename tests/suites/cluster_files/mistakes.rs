@@ -86,6 +86,40 @@ fn a_restored_voter_and_a_lagging_one_elect_no_controller() {
     assert_eq!(cluster.values("late"), ["late"]);
 }
 
+/// Node 1 is on a backup, node 3 has missed the topic `late`, and node 2 is down.
+fn restored_without_a_witness() -> Cluster {
+    let mut cluster = running(3, 3);
+    back_up(cluster.node(1));
+    assert_one_cluster(&mut cluster, "kept", &[3]);
+    cluster.node(3).kill();
+    assert_one_cluster(&mut cluster, "late", &[2]);
+    cluster.node(2).kill();
+    restore(cluster.node(1));
+    [1, 3].iter().for_each(|id| cluster.node(*id).spawn());
+    wait_until_it_says(cluster.node(3), "node 1 runs on an old copy of its disk");
+    cluster
+}
+
+#[test]
+fn a_voter_from_an_earlier_run_waits_for_the_absent_one() {
+    let mut cluster = restored_without_a_witness();
+    cluster.start_all();
+    assert_one_cluster(&mut cluster, "healed", &[1, 2, 3]);
+    assert_eq!(cluster.values("late"), ["late"]);
+}
+
+#[test]
+fn a_recovery_ends_the_wait_if_the_absent_voter_is_lost() {
+    let mut cluster = restored_without_a_witness();
+    cluster.nodes().iter_mut().for_each(Node::kill);
+    wipe(cluster.node(2));
+    recover(cluster.node(3));
+    cluster.node(3).start();
+    cluster.start_all();
+    assert_one_cluster(&mut cluster, "healed", &[1, 2, 3]);
+    assert_eq!(cluster.values("kept"), ["kept"]);
+}
+
 #[test]
 fn a_voter_with_a_truncated_file_is_its_own_witness() {
     let mut cluster = running(3, 3);

@@ -3,8 +3,11 @@
 //! Such a voter cannot tell by itself, so every voter judges candidates by what all nodes know to
 //! be committed, and not only by its own log. That refuses no candidate that could win among intact
 //! voters. After a start, a voter first listens to the other nodes.
+//!
+//! A voter from an earlier run may have forgotten entries that only an absent voter has. It
+//! therefore makes a majority only if all voters are present.
 
-use std::{cell::Cell, rc::Rc, time::Duration};
+use std::{cell::Cell, collections::BTreeMap, rc::Rc, time::Duration};
 
 use super::{QuorumView, store::Store};
 use crate::{
@@ -22,13 +25,23 @@ pub(super) struct Guard {
     started_at: Duration,
     applied_at_start: Option<EntryId>,
     is_listening: Cell<bool>,
-    /// The end of the best log among the other voters, shortly after startup. Its last entries may
-    /// be committed although no checkpoint says so yet.
+    /// The end of the best log among the voters, shortly after startup or while one is an old copy.
+    /// Its last entries may be committed although no checkpoint says so yet.
     best_log: Cell<Option<EntryId>>,
+    /// The run that this node's directories are from.
+    run: Option<u64>,
+    /// The brokers' runs in the log at startup, when most of it is not applied yet.
+    logged_runs: BTreeMap<i32, u64>,
+    blocking_old_copy: Cell<Option<i32>>,
 }
 
 impl Guard {
-    pub(super) fn new(peers: Rc<Peers>, store: Store, checkpointed: Option<EntryMark>) -> Self {
+    pub(super) fn new(
+        peers: Rc<Peers>,
+        store: Store,
+        checkpointed: Option<EntryMark>,
+        run: Option<u64>,
+    ) -> Self {
         let (runtime, log) = (Runtime::current(), store.clone());
         peers.positions().set_lookup(Box::new(move |index| log.mark_at(index)));
         let guard = Self {
@@ -36,6 +49,9 @@ impl Guard {
             applied_at_start: store.applied().map(|it| it.id),
             is_listening: Cell::new(store.has_log()),
             best_log: Cell::new(None),
+            run,
+            logged_runs: store.logged_runs(),
+            blocking_old_copy: Cell::new(None),
             runtime,
             peers,
             store,
@@ -69,8 +85,18 @@ impl Guard {
             false => heard.iter().find(|it| it.member == id)?.last,
         };
         let best_log = voters().filter_map(log_of).max();
-        self.best_log.set(best_log.filter(|_| is_starting));
-        let can_elect = voters().filter_map(log_of).count() * 2 > voters().count()
+        let is_old = |id| heard.iter().any(|it| it.member == id && self.is_old_copy(it));
+        let old_copy = voters().find(|id| is_old(*id)).map(|id| id.node);
+        self.best_log.set(best_log.filter(|_| is_starting || old_copy.is_some()));
+        let is_majority = |count: usize| count * 2 > voters().count();
+        let is_trusted = voters().all(|id| log_of(id).is_some())
+            || is_majority(voters().filter(|id| !is_old(*id)).filter_map(log_of).count());
+        // If its silence ended the wait, its next vote could arrive before its next position.
+        let is_silent = |node: &i32| heard.iter().all(|it| it.member.node != *node);
+        let silent_copy = self.blocking_old_copy().filter(is_silent);
+        self.blocking_old_copy.set(old_copy.or(silent_copy).filter(|_| !is_trusted));
+        let can_elect = is_trusted
+            && is_majority(voters().filter_map(log_of).count())
             && best_log >= self.last_committed();
         let state = match (can_elect, has_committed) {
             (false, _) => QuorumState::NoMajority,
@@ -78,6 +104,17 @@ impl Guard {
             (true, true) => QuorumState::Working,
         };
         self.publish(state, level);
+    }
+
+    /// Whether the metadata has a later run of that node than its directories do.
+    fn is_old_copy(&self, position: &Position) -> bool {
+        let (Some(run), node) = (position.run, position.member.node) else { return false };
+        let logged = self.logged_runs.get(&node).copied().filter(|_| !self.store.has_joined());
+        Some(run) < logged.max(self.store.applied_run(node))
+    }
+
+    pub(super) fn blocking_old_copy(&self) -> Option<i32> {
+        self.blocking_old_copy.get()
     }
 
     fn publish(&self, state: QuorumState, level: Option<SupportedLevel>) {
@@ -88,6 +125,7 @@ impl Guard {
             committed: known.max_by_key(|it| it.id),
             has_topics: self.store.has_had_topics(),
             state,
+            run: self.run.filter(|_| !self.store.has_joined()),
             level,
         });
     }
@@ -98,7 +136,9 @@ impl Guard {
 
     /// Whether this node may vote for a candidate whose log ends with `last`, itself included.
     pub(super) fn may_elect(&self, last: Option<EntryId>) -> bool {
-        !self.is_listening.get() && last >= self.last_committed().max(self.best_log.get())
+        !self.is_listening.get()
+            && self.blocking_old_copy().is_none()
+            && last >= self.last_committed().max(self.best_log.get())
     }
 
     /// Whether the quorum was recovered under a running broker. Its shards would take the topics

@@ -134,6 +134,7 @@ impl Quorum {
     pub(super) async fn start(
         file: Box<dyn QuorumFile>,
         checkpoint: Option<Checkpoint>,
+        run: Option<u64>,
         seeds: &[String],
         peers: Rc<Peers>,
         metadata: Rc<Metadata>,
@@ -161,7 +162,8 @@ impl Quorum {
         });
         // The first metrics come from Raft's task, and until then the log would look empty.
         let _failure_is_in_the_view = raft.is_initialized().await;
-        let guard = Guard::new(peers.clone(), store.clone(), checkpoint.map(|it| it.committed));
+        let guard =
+            Guard::new(peers.clone(), store.clone(), checkpoint.map(|it| it.committed), run);
         Ok(Self {
             member,
             raft,
@@ -204,6 +206,11 @@ impl Quorum {
     /// Whether the quorum was recovered while this node was running as a broker.
     pub(super) fn needs_restart(&self) -> bool {
         self.guard.needs_restart()
+    }
+
+    /// A voter that runs on an old copy of its disk, if that makes elections wait.
+    pub(super) fn blocking_old_copy(&self) -> Option<i32> {
+        self.guard.blocking_old_copy()
     }
 
     pub(super) fn member(&self) -> MemberId {

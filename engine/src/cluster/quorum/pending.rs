@@ -23,7 +23,7 @@ pub(super) async fn settle(
     let Some((start, &Stored::Member(member))) = members.nth(1) else { return records };
     let old = Contents::of(records[..start].to_vec());
     let (last, has_topics, state) = (old.last(), old.has_topics(), QuorumState::Recovering);
-    let own = Position { member, last, committed: None, has_topics, state, level: None };
+    let own = Position { member, last, committed: None, has_topics, state, run: None, level: None };
     peers.positions().set_own(own);
     peers.update_own(|own| own.set_cluster(cluster_id, old.origin()));
     listen(peers, &old.addresses().chain(seeds).map(String::as_str).collect()).await;

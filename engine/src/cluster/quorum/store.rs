@@ -79,13 +79,16 @@ impl Contents {
 
     /// Whether the snapshot or any entry, committed or not, creates a topic.
     pub(super) fn has_topics(&self) -> bool {
+        self.meta_records().any(|record| matches!(record, MetaRecord::TopicCreated { .. }))
+    }
+
+    fn meta_records(&self) -> impl Iterator<Item = MetaRecord> {
         let changes = self.entries.values().filter_map(|entry| match &entry.payload {
             Payload::Change(change) => Some(&change.records),
             _ => None,
         });
         let all = self.snapshot.iter().map(|it| &it.records).chain(changes);
         all.flat_map(|bytes| decode_records(bytes).unwrap_or_default())
-            .any(|record| matches!(record, MetaRecord::TopicCreated { .. }))
     }
 
     fn apply(&mut self, record: Stored) {
@@ -249,9 +252,30 @@ impl Store {
         seen.get()
     }
 
+    /// The last run of each broker in the log, committed or not. This decodes the whole log.
+    pub(super) fn logged_runs(&self) -> BTreeMap<i32, u64> {
+        let mut runs = BTreeMap::new();
+        for record in self.0.contents.borrow().meta_records() {
+            if let MetaRecord::BrokerChanged(broker) = record {
+                runs.insert(broker.node.0, broker.run);
+            }
+        }
+        runs
+    }
+
+    /// The last run of a broker in the applied metadata.
+    pub(super) fn applied_run(&self, node: i32) -> Option<u64> {
+        self.0.metadata.image().broker(NodeId(node)).map(|it| it.run)
+    }
+
+    /// Whether this node has caught up with a controller since it started.
+    pub(super) fn has_joined(&self) -> bool {
+        self.0.metadata.is_current()
+    }
+
     /// Whether shards act on the metadata.
     pub(super) fn has_shards(&self) -> bool {
-        self.0.metadata.is_current() && self.0.metadata.image().config().cluster.is_broker
+        self.has_joined() && self.0.metadata.image().config().cluster.is_broker
     }
 
     /// Whether a replication stream has found the entry at `index` purged since the last such call.

@@ -73,7 +73,8 @@ fn with_member(test: impl AsyncFnOnce(&Quorum, &Cell<bool>) + 'static) {
     sim.block_on(runtime.enter(Box::pin(async move {
         let hangs = Rc::new(Cell::new(false));
         let file = Box::new(HangingFile(hangs.clone()));
-        let quorum = Quorum::start(file, None, &[], peers, metadata).await.expect("it starts");
+        let quorum =
+            Quorum::start(file, None, None, &[], peers, metadata).await.expect("it starts");
         test(&quorum, &hangs).await;
     })));
 }
