@@ -1,5 +1,7 @@
 //! The part of [`Log`] that only replicated and mirrored partitions use.
 
+use std::ops::Range;
+
 use crate::{
     batch::Header,
     error::Result,
@@ -69,6 +71,11 @@ impl<E: Env> Log<E> {
     /// Raises [`Log::compacted_end`] durably.
     pub(crate) async fn adopt_compacted_end(&self, end: Offset) -> Result<()> {
         replicate::allow_gaps(&self.shared, end).await
+    }
+
+    /// The offsets that the log can be truncated to.
+    pub(crate) fn truncation_points(&self) -> Range<Offset> {
+        self.offsets().log_start().max(self.compacted_end())..self.offsets().log_end()
     }
 
     /// Whether a compaction is running, which prevents a truncation.

@@ -293,6 +293,16 @@ fn a_voter_that_has_given_up_its_diverged_metadata_is_accepted_after_a_restart()
 }
 
 #[test]
+fn a_follower_that_compacts_past_its_truncation_point_rejoins() {
+    run_two_mistakes(1_798_706_263).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
+fn a_reassignment_can_be_repeated_after_a_change_of_controller() {
+    run_two_mistakes(1_798_707_800).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
 fn a_torn_batch_on_a_replica_that_never_acknowledged_it_is_no_last_copy() {
     run_two_mistakes(1_798_662_380).unwrap_or_else(|violation| panic!("{violation}"));
 }

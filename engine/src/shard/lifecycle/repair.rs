@@ -92,8 +92,12 @@ impl<E: Env> Shard<E> {
         }
     }
 
+    /// Compaction or retention may have passed a truncation point since it was chosen. The follower
+    /// then skips the repair, and compares its log with the leader's again.
     fn can_repair(&self, partition: &Partition<E>, kind: RepairKind) -> bool {
-        let is_blocked = matches!(kind, RepairKind::Truncate(_)) && partition.log().is_compacting();
+        let log = partition.log();
+        let is_blocked = matches!(kind, RepairKind::Truncate(to)
+            if log.is_compacting() || !log.truncation_points().contains(&to));
         !is_blocked && !self.is_stopping()
     }
 

@@ -172,9 +172,8 @@ impl<E: Env> Subscription<E> {
                     kept_end.max(Offset(log_start)),
                     self.leader_since.get(),
                 );
-                let first = log.offsets().log_start().max(log.compacted_end());
                 let point =
-                    replica::truncation_point(Offset(end), own_end, first..log.offsets().log_end());
+                    replica::truncation_point(Offset(end), own_end, log.truncation_points());
                 let restart = RepairKind::Restart(Offset(log_start));
                 shard.schedule_repair(&partition, point.map_or(restart, RepairKind::Truncate));
             }

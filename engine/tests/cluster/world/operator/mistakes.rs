@@ -1,7 +1,9 @@
 //! What the operator does to a healthy cluster. Each returns the records that must still be served.
 
+use std::sync::{Arc, OnceLock};
+
 use millrace_engine::{
-    meta::{Command, PartitionChange},
+    meta::{Command, PartitionChange, Refusal, writer::Submission},
     types::NodeId,
 };
 
@@ -91,14 +93,33 @@ impl World {
 
     fn move_replicas(&mut self, load: usize, machines: &[usize]) -> Result<(), String> {
         let (id, _) = self.state(load).expect("the topic exists");
-        let replicas = machines.iter().map(|at| NodeId(i32::try_from(at + 1).expect("small")));
-        let change = PartitionChange::Reassign { replicas: replicas.collect(), may_resize: true };
-        self.submit(Command::ChangePartitions(vec![(id, change)]));
-        self.run_until("a partition has moved", |it| {
-            it.machines_of(load) == machines && it.is_healthy()
-        })?;
+        let has_moved = |it: &Self| it.machines_of(load) == machines && it.is_healthy();
+        // A change of controller can leave the result unknown. The operator then asks once more.
+        for may_repeat in [true, false] {
+            let replicas = machines.iter().map(|at| NodeId(i32::try_from(at + 1).expect("small")));
+            let change =
+                PartitionChange::Reassign { replicas: replicas.collect(), may_resize: true };
+            let was_busy = self.submit_and_watch(Command::ChangePartitions(vec![(id, change)]));
+            self.run_until("a partition has moved", |it| {
+                has_moved(it) || (may_repeat && was_busy())
+            })?;
+            if has_moved(self) {
+                break;
+            }
+        }
         // The old replicas are deleted on request, which must not look like a loss later.
         self.run_at_most(500, |_| false)
+    }
+
+    /// Submits a command to any node. Returns a test of whether it was refused as `Busy`.
+    fn submit_and_watch(&mut self, command: Command) -> impl Fn() -> bool + use<> {
+        let (at, was_busy) = (self.random.below(self.machines.len()), Arc::new(OnceLock::new()));
+        let response = was_busy.clone();
+        if let Some(node) = self.machines[at].process().and_then(|it| it.control()) {
+            let done = move |result| _ = response.set(matches!(result, Err(Refusal::Busy(_))));
+            node.submit(Submission::new(command, None, Box::new(done)));
+        }
+        move || was_busy.get() == Some(&true)
     }
 
     fn unmount_for_one_start(&mut self, machines: &[usize]) -> Result<(), String> {
