@@ -258,9 +258,10 @@ pub(super) fn is_reachable(node: &Shared, address: &str) -> bool {
     node.peers().has_heard(address, RECENTLY_HEARD)
 }
 
-/// Whether this node reaches most of the voters.
+/// Whether this node reaches most of the voters, and does not wait because one is an old copy.
 pub(super) fn has_majority(node: &Shared) -> bool {
     node.hears_majority(RECENTLY_HEARD)
+        && node.quorum().is_none_or(|it| it.blocking_old_copy().is_none())
 }
 
 /// If this node leads the quorum, makes another voter lead it, and waits until that one does.

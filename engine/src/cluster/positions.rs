@@ -34,6 +34,8 @@ enum Relation {
 #[derive(Clone, Copy)]
 struct Heard {
     incarnation: u64,
+    /// When this incarnation was first heard.
+    since: Duration,
     at: Duration,
     relation: Relation,
     position: Position,
@@ -102,8 +104,10 @@ impl Positions {
         let before = by_node.remove(&sender.node).filter(|it| it.relation == relation);
         let committed = position.committed.map(|it| it.id).max(before.and_then(|it| it.committed));
         let (incarnation, at) = (sender.incarnation, self.runtime.now());
+        let since = before.filter(|it| it.incarnation == incarnation).map_or(at, |it| it.since);
         if by_node.len() < PEER_CONNECTIONS_MAX {
-            by_node.insert(sender.node, Heard { incarnation, at, relation, position, committed });
+            let heard = Heard { incarnation, since, at, relation, position, committed };
+            by_node.insert(sender.node, heard);
         }
     }
 
@@ -148,6 +152,18 @@ impl Positions {
         if self.heard_as(theirs, Relation::SameLog).is_some() {
             self.by_node.borrow_mut().remove(&theirs.node);
         }
+    }
+
+    /// The process that has reported a node's last position.
+    pub(super) fn incarnation_of(&self, node: i32) -> Option<u64> {
+        self.by_node.borrow().get(&node).map(|it| it.incarnation)
+    }
+
+    /// Whether all recent positions were reported well after that node's process was first heard.
+    /// After a suspension of this node, those of dead nodes still look recent for a moment.
+    pub(super) fn are_newer_than_start_of(&self, node: i32) -> bool {
+        let since = self.by_node.borrow().get(&node).map(|it| it.since);
+        since.is_some_and(|since| self.runtime.now() > since + RECENTLY_HEARD * 2)
     }
 
     fn heard_as(&self, theirs: &Heartbeat, relation: Relation) -> Option<Heard> {

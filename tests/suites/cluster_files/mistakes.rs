@@ -1,10 +1,11 @@
 //! The quorum after an operator has restored, truncated, copied, formatted or recovered a node.
 
-use std::{fs, path::PathBuf, process::Command};
+use std::{fs, path::PathBuf, process::Command, thread, time::Duration};
 
 use millrace_tests::{
     cluster::{Cluster, Node, eventually},
     command::run,
+    kernel::{Signal, signal},
 };
 
 use super::{assert_one_cluster, configure, format, start, wait_until_it_says, wipe};
@@ -86,8 +87,8 @@ fn a_restored_voter_and_a_lagging_one_elect_no_controller() {
     assert_eq!(cluster.values("late"), ["late"]);
 }
 
-/// Node 1 is on a backup, node 3 has missed the topic `late`, and node 2 is down.
-fn restored_without_a_witness() -> Cluster {
+/// Node 1 is on a backup, node 3 has missed the topic `late`, and all nodes are down.
+fn stopped_after_a_restore() -> Cluster {
     let mut cluster = running(3, 3);
     back_up(cluster.node(1));
     assert_one_cluster(&mut cluster, "kept", &[3]);
@@ -95,9 +96,55 @@ fn restored_without_a_witness() -> Cluster {
     assert_one_cluster(&mut cluster, "late", &[2]);
     cluster.node(2).kill();
     restore(cluster.node(1));
+    cluster
+}
+
+/// Nodes 1 and 3 of that cluster run.
+fn restored_without_a_witness() -> Cluster {
+    let mut cluster = stopped_after_a_restore();
     [1, 3].iter().for_each(|id| cluster.node(*id).spawn());
     wait_until_it_says(cluster.node(3), "node 1 runs on an old copy of its disk");
     cluster
+}
+
+#[test]
+fn an_election_in_progress_does_not_count_the_vote_of_an_old_copy() {
+    let mut cluster = stopped_after_a_restore();
+    let pause = || thread::sleep(Duration::from_secs(2));
+    cluster.node(3).spawn();
+    pause();
+    // Node 3 is a candidate when it wakes up, and node 1 is ready to vote by then.
+    assert!(signal(cluster.node(3).pid(), Signal::Stop));
+    cluster.node(1).spawn();
+    pause();
+    assert!(signal(cluster.node(3).pid(), Signal::Continue));
+    pause();
+    wait_until_it_says(cluster.node(3), "node 1 runs on an old copy of its disk");
+    cluster.start_all();
+    assert_one_cluster(&mut cluster, "healed", &[1, 2, 3]);
+    assert_eq!(cluster.values("late"), ["late"]);
+}
+
+#[test]
+fn a_deposed_controller_commits_nothing_with_an_old_copy() {
+    let mut cluster = running(3, 3);
+    back_up(cluster.node(2));
+    assert_one_cluster(&mut cluster, "kept", &[1]);
+    assert!(signal(cluster.node(1).pid(), Signal::Stop));
+    // The other two commit their registrations in a term that node 1 never hears of.
+    for step in [Node::kill, Node::spawn, Node::wait_until_ready, Node::kill] {
+        [2, 3].iter().for_each(|id| step(cluster.node(*id)));
+    }
+    restore(cluster.node(2));
+    cluster.node(2).spawn();
+    assert!(signal(cluster.node(1).pid(), Signal::Continue));
+    eventually("node 1 waits", || {
+        assert!(!cluster.node(2).latest_log().contains(" ready on "), "node 1 has committed");
+        cluster.node(1).latest_log().contains("node 2 runs on an old copy").then_some(())
+    });
+    cluster.start_all();
+    assert_one_cluster(&mut cluster, "healed", &[1, 2, 3]);
+    assert_eq!(cluster.values("kept"), ["kept"]);
 }
 
 #[test]

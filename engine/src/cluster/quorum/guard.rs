@@ -7,13 +7,20 @@
 //! A voter from an earlier run may have forgotten entries that only an absent voter has. It
 //! therefore makes a majority only if all voters are present.
 
-use std::{cell::Cell, collections::BTreeMap, rc::Rc, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    rc::Rc,
+    time::Duration,
+};
 
 use super::{QuorumView, store::Store};
 use crate::{
     cluster::{peers::Peers, runtime::Runtime},
     limits::VOTE_DELAY,
-    peer::control::{EntryId, EntryMark, Position, QuorumState, RaftRequest, SupportedLevel, Vote},
+    peer::control::{
+        EntryId, EntryMark, MemberId, Position, QuorumState, RaftRequest, SupportedLevel, Vote,
+    },
 };
 
 pub(super) struct Guard {
@@ -25,6 +32,7 @@ pub(super) struct Guard {
     started_at: Duration,
     applied_at_start: Option<EntryId>,
     is_listening: Cell<bool>,
+    voters: RefCell<Vec<MemberId>>,
     /// The end of the best log among the voters, shortly after startup or while one is an old copy.
     /// Its last entries may be committed although no checkpoint says so yet.
     best_log: Cell<Option<EntryId>>,
@@ -48,6 +56,7 @@ impl Guard {
             started_at: runtime.now(),
             applied_at_start: store.applied().map(|it| it.id),
             is_listening: Cell::new(store.has_log()),
+            voters: RefCell::default(),
             best_log: Cell::new(None),
             run,
             logged_runs: store.logged_runs(),
@@ -70,35 +79,15 @@ impl Guard {
     ) {
         let (heard, elapsed) =
             (self.peers.positions().recent(), self.runtime.now() - self.started_at);
-        let has_committed = self.store.applied().map(|it| it.id) > self.applied_at_start;
-        let is_starting = !has_committed && elapsed < VOTE_DELAY.1;
         if self.is_listening.get() {
             let members = view.members.iter().map(|it| &it.address);
             let has_heard_all = heard.len() + 1 >= view.members.len().max(seeds.len());
             let has_tried_all = elapsed >= VOTE_DELAY.0
                 && members.chain(seeds).all(|address| has_tried(&self.peers, address));
-            self.is_listening.set(is_starting && !has_heard_all && !has_tried_all);
+            self.is_listening.set(self.is_starting() && !has_heard_all && !has_tried_all);
         }
-        let voters = || view.members.iter().filter(|it| it.is_voter).map(|it| it.id);
-        let log_of = |id| match id == self.store.member() {
-            true => self.store.last(),
-            false => heard.iter().find(|it| it.member == id)?.last,
-        };
-        let best_log = voters().filter_map(log_of).max();
-        let is_old = |id| heard.iter().any(|it| it.member == id && self.is_old_copy(it));
-        let old_copy = voters().find(|id| is_old(*id)).map(|id| id.node);
-        self.best_log.set(best_log.filter(|_| is_starting || old_copy.is_some()));
-        let is_majority = |count: usize| count * 2 > voters().count();
-        let is_trusted = voters().all(|id| log_of(id).is_some())
-            || is_majority(voters().filter(|id| !is_old(*id)).filter_map(log_of).count());
-        // If its silence ended the wait, its next vote could arrive before its next position.
-        let is_silent = |node: &i32| heard.iter().all(|it| it.member.node != *node);
-        let silent_copy = self.blocking_old_copy().filter(is_silent);
-        self.blocking_old_copy.set(old_copy.or(silent_copy).filter(|_| !is_trusted));
-        let can_elect = is_trusted
-            && is_majority(voters().filter_map(log_of).count())
-            && best_log >= self.last_committed();
-        let state = match (can_elect, has_committed) {
+        self.voters.replace(view.members.iter().filter(|it| it.is_voter).map(|it| it.id).collect());
+        let state = match (self.judge_voters(), self.has_committed()) {
             (false, _) => QuorumState::NoMajority,
             (true, false) => QuorumState::Majority,
             (true, true) => QuorumState::Working,
@@ -106,11 +95,45 @@ impl Guard {
         self.publish(state, level);
     }
 
-    /// Whether the metadata has a later run of that node than its directories do.
+    fn has_committed(&self) -> bool {
+        self.store.applied().map(|it| it.id) > self.applied_at_start
+    }
+
+    fn is_starting(&self) -> bool {
+        !self.has_committed() && self.runtime.now() - self.started_at < VOTE_DELAY.1
+    }
+
+    /// Finds the best log and any old copy among the voters. Returns whether they can elect.
+    fn judge_voters(&self) -> bool {
+        let (heard, voters) = (self.peers.positions().recent(), self.voters.borrow());
+        let voters = || voters.iter().copied();
+        let log_of = |id| match id == self.store.member() {
+            true => self.store.last(),
+            false => heard.iter().find(|it| it.member == id)?.last,
+        };
+        let best_log = voters().filter_map(log_of).max();
+        let is_old = |id| heard.iter().any(|it| it.member == id && self.is_old_copy(it));
+        let old_copy = voters().find(|id| is_old(*id)).map(|id| id.node);
+        self.best_log.set(best_log.filter(|_| self.is_starting() || old_copy.is_some()));
+        let is_majority = |count: usize| count * 2 > voters().count();
+        let is_trusted = voters().all(|id| log_of(id).is_some())
+            || is_majority(voters().filter(|id| !is_old(*id)).filter_map(log_of).count());
+        // If its silence ended the wait, its next vote could arrive before its next position.
+        let is_silent = |node: &i32| heard.iter().all(|it| it.member.node != *node);
+        let silent_copy = self.blocking_old_copy().filter(is_silent);
+        self.blocking_old_copy.set(old_copy.or(silent_copy).filter(|_| !is_trusted));
+        is_trusted
+            && is_majority(voters().filter_map(log_of).count())
+            && best_log >= self.last_committed()
+    }
+
+    /// Whether the metadata has a later run of that node than its directories do. That stops
+    /// mattering once its process is registered, because all that it forgot precedes that entry.
     fn is_old_copy(&self, position: &Position) -> bool {
         let (Some(run), node) = (position.run, position.member.node) else { return false };
         let logged = self.logged_runs.get(&node).copied().filter(|_| !self.store.has_joined());
         Some(run) < logged.max(self.store.applied_run(node))
+            && self.store.applied_incarnation(node) != self.peers.positions().incarnation_of(node)
     }
 
     pub(super) fn blocking_old_copy(&self) -> Option<i32> {
@@ -136,9 +159,29 @@ impl Guard {
 
     /// Whether this node may vote for a candidate whose log ends with `last`, itself included.
     pub(super) fn may_elect(&self, last: Option<EntryId>) -> bool {
+        // A vote can follow its sender's first position before the next `update`.
+        self.judge_voters();
         !self.is_listening.get()
             && self.blocking_old_copy().is_none()
             && last >= self.last_committed().max(self.best_log.get())
+    }
+
+    /// Whether `member` may be part of a majority for a log that ends with `last`. An old copy may
+    /// have forgotten a later term, which only the other voters can rule out.
+    fn may_count(&self, member: MemberId, last: Option<EntryId>) -> bool {
+        let positions = self.peers.positions();
+        if !positions.latest().iter().any(|it| it.member == member && self.is_old_copy(it)) {
+            return true;
+        }
+        self.judge_voters();
+        positions.are_newer_than_start_of(member.node)
+            && self.blocking_old_copy().is_none()
+            && last >= self.best_log.get()
+    }
+
+    /// Whether this node may count the vote of `member`, and replicate to it.
+    pub(super) fn may_lead(&self, member: MemberId) -> bool {
+        self.may_count(member, self.store.last())
     }
 
     /// Whether the quorum was recovered under a running broker. Its shards would take the topics
@@ -152,6 +195,7 @@ impl Guard {
     pub(super) fn admits(&self, request: &RaftRequest) -> bool {
         match *request {
             _ if self.needs_restart() => false,
+            RaftRequest::Vote { vote, last, .. } if !self.may_count(vote.candidate, last) => false,
             RaftRequest::Vote { last, is_transfer: false, .. } => self.may_elect(last),
             RaftRequest::Vote { last, .. } | RaftRequest::TransferLeader { last, .. } => {
                 last >= self.last_committed()

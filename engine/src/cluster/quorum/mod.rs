@@ -41,7 +41,7 @@ pub(super) use self::{
 use self::{
     file::QuorumFile,
     guard::Guard,
-    network::{Addresses, RaftLinks},
+    network::{Addresses, GuardSlot, RaftLinks},
     runtime::RaftRuntime,
     store::Store,
     timing::Timeouts,
@@ -100,7 +100,7 @@ pub(super) struct Quorum {
     addresses: Addresses,
     peers: Rc<Peers>,
     store: Store,
-    guard: Guard,
+    guard: Rc<Guard>,
     checkpoint: Option<Checkpoint>,
     has_known_origin: bool,
     timeouts: Timeouts,
@@ -147,10 +147,15 @@ impl Quorum {
         let fits = |it: &Checkpoint| !store.has_log() || it.origin == store.origin();
         let has_known_origin = checkpoint.as_ref().map_or(store.has_log(), fits);
         let checkpoint = checkpoint.filter(fits);
-        let addresses = Addresses::default();
+        let (addresses, slot) = (Addresses::default(), GuardSlot::default());
         let member = store.member();
-        let links =
-            RaftLinks::new(peers.clone(), addresses.clone(), store.clone(), timeouts.request());
+        let links = RaftLinks::new(
+            peers.clone(),
+            addresses.clone(),
+            store.clone(),
+            slot.clone(),
+            timeouts.request(),
+        );
         let config = Arc::new(config.validate().expect("the constants are valid together"));
         let raft = Raft::new(member, config, links, store.clone(), store.clone()).await;
         let raft = raft.map_err(|e| Error::new(Kind::Fatal, format!("cannot start Raft: {e}")))?;
@@ -170,7 +175,7 @@ impl Quorum {
             addresses,
             peers,
             store,
-            guard,
+            guard: slot.get_or_init(|| Rc::new(guard)).clone(),
             checkpoint,
             has_known_origin,
             timeouts,

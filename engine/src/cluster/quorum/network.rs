@@ -1,6 +1,12 @@
 //! Sends the library's requests over the control links, and answers those of other members.
 
-use std::{cell::RefCell, collections::BTreeMap, future::Future, rc::Rc, time::Duration};
+use std::{
+    cell::{OnceCell, RefCell},
+    collections::BTreeMap,
+    future::Future,
+    rc::Rc,
+    time::Duration,
+};
 
 use openraft::{
     LogIdOptionExt, Raft, RaftNetworkFactory, RaftNetworkV2,
@@ -16,6 +22,7 @@ use openraft::{
 use super::{
     Types,
     convert::{from_entry, from_id, from_vote, to_entry, to_id, to_meta, to_vote},
+    guard::Guard,
     store::Store,
 };
 use crate::{
@@ -28,12 +35,16 @@ use crate::{
 /// The newest address of each member. The library keeps a link when its member's address changes.
 pub(super) type Addresses = Rc<RefCell<BTreeMap<MemberId, String>>>;
 
+/// Empty until the library has started, because the guard needs the state that it has loaded.
+pub(super) type GuardSlot = Rc<OnceCell<Rc<Guard>>>;
+
 /// Makes the link to each member.
 #[derive(Clone)]
 pub(super) struct RaftLinks {
     peers: Rc<Peers>,
     addresses: Addresses,
     store: Store,
+    guard: GuardSlot,
     timeout: Duration,
 }
 
@@ -42,9 +53,10 @@ impl RaftLinks {
         peers: Rc<Peers>,
         addresses: Addresses,
         store: Store,
+        guard: GuardSlot,
         timeout: Duration,
     ) -> Self {
-        Self { peers, addresses, store, timeout }
+        Self { peers, addresses, store, guard, timeout }
     }
 }
 
@@ -53,8 +65,8 @@ impl RaftNetworkFactory<Types> for RaftLinks {
 
     async fn new_client(&mut self, to: MemberId, address: &String) -> RaftLink {
         self.addresses.borrow_mut().insert(to, address.clone());
-        let Self { peers, addresses, store, timeout } = self.clone();
-        RaftLink { peers, to, addresses, store, timeout }
+        let Self { peers, addresses, store, guard, timeout } = self.clone();
+        RaftLink { peers, to, addresses, store, guard, timeout }
     }
 }
 
@@ -64,6 +76,7 @@ pub(super) struct RaftLink {
     to: MemberId,
     addresses: Addresses,
     store: Store,
+    guard: GuardSlot,
     timeout: Duration,
 }
 
@@ -80,6 +93,13 @@ impl RaftLink {
         Runtime::current().within(limit, self.peers.call(&self.address(), self.to, request)).await?
     }
 
+    /// Sends entries or a snapshot. The member's first position can arrive during the call.
+    async fn replicate(&self, request: RaftRequest, option: &RPCOption) -> Option<RaftResponse> {
+        let may_lead = || self.guard.get().is_some_and(|it| it.may_lead(self.to));
+        may_lead().then_some(())?;
+        self.call(request, option).await.filter(|_| may_lead())
+    }
+
     fn unreachable(&self) -> Unreachable<Types> {
         Unreachable::from_string(self.address())
     }
@@ -92,7 +112,16 @@ impl RaftLink {
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let (vote, last) = (from_vote(&request.vote), request.last_log_id.as_ref().map(from_id));
         let is_transfer = request.leadership_transfer;
+        // The library continues an election that began before the member's position was known.
+        let may_win = || {
+            self.guard
+                .get()
+                .is_some_and(|it| it.may_lead(self.to) && (is_transfer || it.may_elect(last)))
+        };
         match self.call(RaftRequest::Vote { vote, last, is_pre_vote, is_transfer }, option).await {
+            Some(RaftResponse::Voted { is_granted: true, .. }) if !may_win() => {
+                Err(self.unreachable().into())
+            }
             Some(RaftResponse::Voted { vote, is_granted, last }) => Ok(VoteResponse {
                 vote: to_vote(vote),
                 vote_granted: is_granted,
@@ -122,7 +151,7 @@ impl RaftNetworkV2<Types> for RaftLink {
             commit: request.leader_commit.as_ref().map(from_id),
             entries: request.entries.into_iter().map(from_entry).collect(),
         };
-        Ok(match self.call(request, &option).await {
+        Ok(match self.replicate(request, &option).await {
             Some(RaftResponse::Done) => AppendEntriesResponse::Success,
             Some(RaftResponse::AppendedUpTo(id)) => {
                 AppendEntriesResponse::PartialSuccess(id.map(to_id))
@@ -161,7 +190,8 @@ impl RaftNetworkV2<Types> for RaftLink {
         let snapshot = Rc::unwrap_or_clone(snapshot.snapshot);
         let request = RaftRequest::Snapshot { vote: from_vote(&vote), snapshot };
         let mut response = None;
-        let closed = race(cancel, async { response = self.call(request, &option).await }).await;
+        let closed =
+            race(cancel, async { response = self.replicate(request, &option).await }).await;
         match (closed, response) {
             (Some(closed), _) => Err(closed.into()),
             (_, Some(RaftResponse::CurrentVote(vote))) => {

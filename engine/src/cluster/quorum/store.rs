@@ -268,6 +268,11 @@ impl Store {
         self.0.metadata.image().broker(NodeId(node)).map(|it| it.run)
     }
 
+    /// The process that the applied metadata has registered as that broker.
+    pub(super) fn applied_incarnation(&self, node: i32) -> Option<u64> {
+        self.0.metadata.image().broker(NodeId(node)).map(|it| it.incarnation)
+    }
+
     /// Whether this node has caught up with a controller since it started.
     pub(super) fn has_joined(&self) -> bool {
         self.0.metadata.is_current()
