@@ -78,10 +78,10 @@ fn a_hand_back_of_leadership_has_its_own_gap() {
     let read = |name| fs::read_to_string(out.path().join(name)).expect("a report");
     let csv = read("result.csv");
     assert!(csv.contains(",fault_1_hand_back_gap_length_us,target,"), "{csv}");
-    // The JSON parser can round the last digit, so it reads the cell too.
+    // The JSON parser can round the last digit.
     let (before, _) = csv.rsplit_once(&format!(",{},", target.name)).expect("the target's cell");
-    let cell = before.rsplit(',').next().expect("a cell");
-    assert_eq!(serde_json::from_str(cell).ok(), Some(us), "{csv}");
+    let cell: f64 = before.rsplit(',').next().and_then(|it| it.parse().ok()).expect("a number");
+    assert!((cell - us).abs() <= us * f64::EPSILON * 2.0, "{us} is not in {csv}");
     assert_eq!(read("report.html").contains("Handing leadership back stopped"), result.valid);
 }
 
