@@ -16,7 +16,8 @@ use millrace_tests::{
     wire::{Connection, one_record_batch},
 };
 
-const PROGRAMS: [&str; 6] = ["mkfs.xfs", "xfs_io", "xfs_fsr", "e4defrag", "filefrag", "fsfreeze"];
+const PROGRAMS: [&str; 7] =
+    ["mkfs.xfs", "xfs_io", "xfs_fsr", "xfs_spaceman", "e4defrag", "filefrag", "fsfreeze"];
 const TOPIC: &str = "events";
 const SEGMENT: &str = "data/events-0/00000000000000000000.log";
 const BLOCK_BYTES: usize = 4096;
@@ -102,7 +103,11 @@ impl Fixture {
         self.shell(&match self.kind {
             // It exits with 1 if it skips the file.
             Ext4 => format!("e4defrag {name} || true"),
-            Xfs | XfsWithoutReflinks => format!("xfs_fsr {name}"),
+            // Linux can fail to replay a log that ends before the temporary file is freed. The
+            // second command waits for that, and neither commits the log nor trims these files.
+            Xfs | XfsWithoutReflinks => {
+                format!("xfs_fsr {name}; xfs_spaceman -c 'prealloc -s -m 1g' .")
+            }
         });
         self.extents(name) < before
     }
