@@ -293,6 +293,11 @@ fn a_voter_that_has_given_up_its_diverged_metadata_is_accepted_after_a_restart()
 }
 
 #[test]
+fn metadata_that_diverges_before_any_node_has_joined_can_be_recovered() {
+    run_two_mistakes(1_798_714_781).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
 fn a_follower_that_compacts_past_its_truncation_point_rejoins() {
     run_two_mistakes(1_798_706_263).unwrap_or_else(|violation| panic!("{violation}"));
 }

@@ -153,7 +153,10 @@ impl World {
         // A restored voter and a lagging one can elect a controller while the others are down.
         self.run_at_most(15_000, Self::is_online)?;
         let has_joined = self.machines[at].process().is_some_and(|it| it.is_online());
-        if at < VOTERS && has_joined && !self.is_online() {
+        // The others can also refuse it after that election, but before it has joined.
+        let leader = self.machines[at].process().and_then(|it| it.status().quorum().leader);
+        let is_refused = leader.is_some() && self.misses_a_voter(at);
+        if at < VOTERS && (has_joined || is_refused) && !self.is_online() {
             self.rejoin_diverged_metadata()?;
         } else {
             self.operator().has_restored_voter = at < VOTERS;

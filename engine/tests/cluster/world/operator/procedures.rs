@@ -56,17 +56,19 @@ impl World {
     /// A restored voter can make the metadata diverge. If one side has then taken the other's
     /// metadata, all partitions work, but the manual asks for one restart to end the refusal.
     fn restart_refused_voter(&mut self) -> Result<(), String> {
-        let misses_a_voter = |at: &usize| {
-            let quorum = self.machines[*at].process().map(|it| it.status().quorum());
-            quorum.is_some_and(|it| it.members.iter().any(|it| it.is_voter && !it.is_reachable()))
-        };
-        let refused = (0..VOTERS).find(misses_a_voter).filter(|_| self.is_replicated());
+        let refused =
+            (0..VOTERS).find(|at| self.misses_a_voter(*at)).filter(|_| self.is_replicated());
         let Some(at) = refused else { return Ok(()) };
         if std::mem::take(&mut self.operator().has_restored_voter) {
             self.stop(&[at])?;
             self.start(&[at])?;
         }
         Ok(())
+    }
+
+    pub(super) fn misses_a_voter(&self, at: usize) -> bool {
+        let quorum = self.machines[at].process().map(|it| it.status().quorum());
+        quorum.is_some_and(|it| it.members.iter().any(|it| it.is_voter && !it.is_reachable()))
     }
 
     pub(super) fn ask_for_elections(&mut self) {
