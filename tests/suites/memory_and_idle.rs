@@ -54,10 +54,14 @@ fn disk_bytes(folder: &Path) -> io::Result<u64> {
     let mut sum = 0;
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        let metadata = entry.metadata()?;
-        sum += metadata.blocks() * 512;
-        if metadata.is_dir() {
-            sum += disk_bytes(&entry.path())?;
+        let bytes = entry.metadata().and_then(|metadata| {
+            let below = if metadata.is_dir() { disk_bytes(&entry.path())? } else { 0 };
+            Ok(metadata.blocks() * 512 + below)
+        });
+        match bytes {
+            // The running broker has renamed a temporary file, so the listing is out of date.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return disk_bytes(folder),
+            bytes => sum += bytes?,
         }
     }
     Ok(sum)
