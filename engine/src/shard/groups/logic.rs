@@ -189,7 +189,7 @@ fn decision<E: Env>(
     }
     let (shard, image) = (driver.shard(), driver.shard().image());
     let longest_bytes = shard.inner.groups.batch_bytes_max;
-    let with_ids = Some(&*image).filter(|image| image.is_replicated());
+    let with_ids = Some(&*image);
     let mut batches = Batches::of(&records, now.wall_ms, longest_bytes, with_ids);
     if let Some(options) = producer.map(BatchOptions::in_transaction) {
         batches.add(&transactional_records, &options, now.wall_ms, longest_bytes, with_ids);

@@ -424,6 +424,19 @@ fn the_next_topic_of_a_name_has_no_offsets_of_the_one_before() {
 }
 
 #[test]
+fn offsets_of_a_topic_that_was_recreated_without_a_coordinator_end_at_a_restart() {
+    let mut world = world();
+    fill_up(&world);
+    world.sim.disk().fail_until_healed(FaultPoint::Read, libc::EACCES);
+    world.delete(ORDERS);
+    world.create_named("orders", NEW_ORDERS);
+    let world = world.after_a_power_cut(0);
+    world.sim.disk().heal();
+    world.publish();
+    assert_eq!(committed(&world), []);
+}
+
+#[test]
 fn who_waits_for_a_coordinator_that_goes_is_told() {
     let mut world = world();
     assert_eq!(world.shard.coordinator_of(READERS), Some(partition_of(OFFSETS)));
