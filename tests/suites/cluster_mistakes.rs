@@ -271,6 +271,32 @@ fn a_snapshot_of_the_last_run_is_not_elected_over_a_replica_that_crashed() {
 }
 
 #[test]
+fn a_snapshot_whose_retention_is_ahead_is_not_elected_over_a_longer_log() {
+    let mut cluster = cluster_of(3, &[("log.retention.check.interval.ms", "50")]);
+    stop(&mut cluster, &[2]);
+    cluster.node(2).set("log.retention.bytes", "100000");
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    cluster.create_topic("expiring", &[&[3, 2]], &[("segment.bytes", "1048576")]);
+    let large = "x".repeat(300_000);
+    write(&mut cluster, "expiring", &[&large, &large, "one"]);
+    let first = cluster.node(2).data_dir().join("expiring-0/00000000000000000000.log");
+    eventually("the follower's retention has run", || (!first.exists()).then_some(()));
+    snapshot(cluster.node(2));
+    write(&mut cluster, "expiring", &["two"]);
+    cluster.node(3).kill();
+    cluster.wait_for_isr("expiring", &[2]);
+    stop(&mut cluster, &[2]);
+    mount(cluster.node(2));
+    [3, 2].into_iter().for_each(|id| cluster.node(id).start());
+    cluster.wait_for_brokers();
+    let _needed_if_a_high_watermark_was_stored = cluster.elect(Election::Unclean, "expiring");
+    cluster.wait_for_isr("expiring", &[2, 3]);
+    let values = cluster.values("expiring");
+    assert_eq!(Vec::from_iter(values.iter().filter(|it| **it != large)), ["one", "two"]);
+}
+
+#[test]
 fn a_snapshot_that_comes_back_waits_for_a_longer_log_whose_broker_has_died() {
     let mut cluster = cluster_of(3, &[]);
     cluster.create_topic("waiting", &[&[3, 2]], &[]);

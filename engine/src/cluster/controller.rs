@@ -19,7 +19,7 @@ use crate::{
     group::OFFSETS_TOPIC,
     limits::{HEARTBEAT_INTERVAL, MAJORITY_HEARD},
     meta::{
-        MetaRecord, Registration,
+        ControllerRun, MetaRecord, Registration,
         controller::{Decisions, Liveness},
         replicated::decode_records,
     },
@@ -190,6 +190,14 @@ fn consider(decisions: &mut Decisions<'_>, request: &ControllerRequest) {
         }
         ControllerRequest::Unfence { node, incarnation, run } => {
             decisions.unfence(NodeId(node), incarnation, run);
+        }
+        ControllerRequest::Run { node, disk, incarnation, run: number } => {
+            decisions.register_controller(ControllerRun {
+                node: NodeId(node),
+                disk,
+                incarnation,
+                number,
+            });
         }
         ControllerRequest::Fence { node, incarnation } => {
             decisions.fence(NodeId(node), incarnation)

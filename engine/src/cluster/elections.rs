@@ -170,6 +170,7 @@ fn replica_log(reported: ReportedLog) -> ReplicaLog {
         ReportedLog::Present {
             last_epoch,
             start,
+            requested_start,
             end,
             committed,
             earlier_epochs,
@@ -178,6 +179,7 @@ fn replica_log(reported: ReportedLog) -> ReplicaLog {
         } => ReplicaLog::Present {
             last_epoch: last_epoch.map(LeaderEpoch),
             start: Offset(start),
+            requested_start: Offset(requested_start),
             end: Offset(end),
             committed: Offset(committed),
             earlier_epochs: earlier_epochs

@@ -238,7 +238,7 @@ async fn campaign(node: Rc<Shared>, quorum: Rc<Quorum>, term: u64, rank: usize) 
 /// Tells the other nodes how long this one's log is, and whether it would found a cluster.
 pub(super) fn announce_log(node: &Shared, log_end: u64) {
     // Directories that have been online belong to a cluster that exists already.
-    let may_found = *node.founding() != Founding::Join && !node.runs().has_been_online();
+    let may_found = *node.founding() != Founding::Join && !node.has_been_online();
     let is_controller = node.options().config.cluster.is_controller && (log_end > 0 || may_found);
     node.peers().update_own(|own| (own.log_end, own.is_controller) = (log_end, is_controller));
 }

@@ -22,11 +22,13 @@
 //! | `founder`, `callers` | finding the cluster, or founding it |
 //! | `waiting` | what a node says, and when it gives up, if it cannot join |
 //! | `membership` | joining, registering and leaving |
+//! | `controller_runs` | how a node without the broker role registers its runs |
 //! | `node` | the handle, which starts the tasks |
 
 mod callers;
 mod commands;
 mod controller;
+mod controller_runs;
 mod elections;
 mod founder;
 mod health;

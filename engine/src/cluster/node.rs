@@ -1,10 +1,11 @@
 //! [`Node`], the handle of a member's control plane, which starts its tasks.
 
-use std::{path::PathBuf, rc::Rc, sync::Arc};
+use std::{path::PathBuf, rc::Rc, slice, sync::Arc};
 
 use super::{
     commands::Commands,
     controller::Controller,
+    controller_runs,
     membership::{self, Membership},
     metadata::Metadata,
     quorum::{CheckpointFile, DiskQuorumFile, Quorum, set_aside_if_corrupt},
@@ -20,6 +21,7 @@ use crate::{
     io::{
         Disk, Env,
         link::{Link, Network},
+        race,
     },
     limits::HANDOVER_TIMEOUT,
     meta::{Image, LocalMetadata, MetaRecord, NO_LEADER, State, writer::Submission},
@@ -100,7 +102,14 @@ impl Node {
         let (dirs, boot_id) = (&shared.options().config.log_dirs, shared.options().boot_id);
         let runs = Runs::read(disk.clone(), dirs, node, boot_id).await?;
         let has_topics = converted.iter().any(|it| matches!(it, MetaRecord::TopicCreated { .. }));
-        shared.set_history(runs, has_topics);
+        let controller_runs = match shared.options().registration {
+            Some(_) => None,
+            None => {
+                Some(Runs::read(disk.clone(), slice::from_ref(&directory), node, boot_id).await?)
+            }
+        };
+        let was_controller = controller_runs.as_ref().is_some_and(Runs::has_been_online);
+        shared.set_history(runs, has_topics, was_controller);
         runtime.spawn(watchdog::watch_space(shared.clone(), disk.clone(), dirs.clone()));
         // One or two voters have no majority without this one, so its file may be needed.
         if shared.options().member.seeds.len() > 2 || !shared.options().config.cluster.is_controller
@@ -109,17 +118,26 @@ impl Node {
         }
         let checkpoints = CheckpointFile::new(disk.clone(), &directory);
         // A node that has never been online has no data, and is free to join any cluster.
-        let checkpoint = checkpoints.read().await.filter(|_| shared.runs().has_been_online());
+        let checkpoint = checkpoints.read().await.filter(|_| shared.has_been_online());
         let (peers, seeds) = (shared.peers().clone(), &shared.options().member.seeds);
         let file = Box::new(DiskQuorumFile::new(disk, &directory));
-        // Only brokers register their runs.
-        let run = shared.runs().oldest().filter(|_| shared.options().registration.is_some());
+        let run = controller_runs.as_ref().map_or(shared.runs().oldest(), controller_runs::last);
         let starting = Quorum::start(file, checkpoint, run, seeds, peers, metadata.clone());
         let quorum = Rc::new(runtime.clone().enter(Box::pin(starting)).await?);
         quorum.announce(&cluster_id, None);
         membership::announce_log(shared, quorum.view().log_end);
         shared.set_started(quorum.clone(), metadata.clone());
-        runtime.spawn(Controller::new(shared.clone(), quorum, metadata.clone(), converted).run());
+        runtime.spawn(
+            Controller::new(shared.clone(), quorum.clone(), metadata.clone(), converted).run(),
+        );
+        if let Some(runs) = controller_runs {
+            runtime.spawn(controller_runs::register(
+                shared.clone(),
+                quorum,
+                metadata.clone(),
+                runs,
+            ));
+        }
         runtime.spawn(Commands::new(shared.clone(), metadata).run());
         let node = shared.clone();
         runtime.spawn(async move { node.fail(checkpoints.maintain(node.peers()).await) });
@@ -174,6 +192,11 @@ impl Node {
     /// # Errors
     /// As [`Node::joined`].
     pub async fn go_online(&self) -> Result<()> {
+        // With a new run number, other voters no longer recognize an old copy of the quorum's log.
+        let is_old = self.0.runs().oldest().is_some_and(|it| it < self.registered_run());
+        if let Some(quorum) = self.0.quorum().filter(|_| is_old) {
+            race(self.failure(), quorum.flush()).await.map_or(Ok(()), Err)?;
+        }
         let is_awaited = self.0.metadata().is_some_and(|it| awaits_a_lost_log(&it.image()));
         let begun = self.0.runs().begin(self.registered_run(), is_awaited).await;
         begun.inspect_err(|error| self.0.fail(error.clone()))?;

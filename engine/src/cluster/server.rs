@@ -94,6 +94,7 @@ fn sender(request: &RequestBody) -> Option<i32> {
             Controller::Unfence { node, .. }
             | Controller::Fence { node, .. }
             | Controller::Logs { node, .. }
+            | Controller::Run { node, .. }
             | Controller::Partitions { node, .. } => Some(*node),
             Controller::Register(bytes) => match decode_records(bytes).as_deref() {
                 Ok([MetaRecord::BrokerChanged(broker)]) => Some(broker.node.0),

@@ -68,6 +68,8 @@ pub(super) struct Shared {
     phase: Cell<Phase>,
     /// Whether its directories were a single node's, with topics.
     is_converted: Cell<bool>,
+    /// Whether the directories have been online in a cluster, with or without the broker role.
+    has_been_online: Cell<bool>,
     health: RefCell<Health>,
     /// The queued requests, if this node is the controller.
     requests: RefCell<VecDeque<ControllerRequest>>,
@@ -107,6 +109,7 @@ impl Shared {
             runs: OnceCell::new(),
             phase: Cell::new(Phase::Starting),
             is_converted: Cell::new(false),
+            has_been_online: Cell::new(false),
             requests: RefCell::default(),
             turns: RefCell::default(),
             commands: RefCell::default(),
@@ -160,9 +163,14 @@ impl Shared {
     }
 
     /// Keeps what startup found in the log directories.
-    pub(super) fn set_history(&self, runs: Runs, is_converted: bool) {
+    pub(super) fn set_history(&self, runs: Runs, is_converted: bool, was_controller: bool) {
+        self.has_been_online.set(was_controller || runs.has_been_online());
         self.runs.get_or_init(|| runs);
         self.is_converted.set(is_converted);
+    }
+
+    pub(super) fn has_been_online(&self) -> bool {
+        self.has_been_online.get()
     }
 
     /// Panics before the node has started.

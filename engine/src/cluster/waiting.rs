@@ -162,7 +162,7 @@ impl Waiting {
         let is_listed = answers().any(|it| it.incarnation == own.incarnation);
         let (founding, has_joiner) = (self.node.founding(), answers().any(|it| !it.is_controller));
         match founding {
-            _ if self.node.quorum().is_some() && self.node.runs().has_been_online() => {
+            _ if self.node.quorum().is_some() && self.node.has_been_online() => {
                 "this node has lost its metadata; if most voters have, see docs/recovery.md"
             }
             _ if self.node.peers().callers().member().is_some() => {

@@ -103,6 +103,11 @@ impl<E: Env> Log<E> {
         delete::stop_all_tasks(&self.shared).await;
     }
 
+    /// The start that the log would have without its own retention.
+    pub(crate) fn requested_start(&self) -> Offset {
+        self.shared.state.borrow().tasks.retention.requested_start()
+    }
+
     /// Whether the log start was recorded, so that the records before it were deleted on purpose.
     /// Otherwise recovery has taken it from the first segment that it found.
     pub(crate) fn has_recorded_start(&self) -> bool {

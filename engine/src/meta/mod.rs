@@ -56,8 +56,9 @@ pub use records::{
     scram::{CredentialChange, ScramCredential, ScramMechanism},
 };
 pub(crate) use records::{
-    levels::MIRROR_LEVEL,
+    levels::{CONTROLLER_RUN_LEVEL, MIRROR_LEVEL},
     record::{MetaRecord, encode_id_and_fields, subscription_fields},
+    registration::ControllerRun,
     replicated,
 };
 pub(crate) use stopped::{Stopped, StoppedQuorum};

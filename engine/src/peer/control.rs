@@ -117,7 +117,7 @@ impl From<Tenths> for Duration {
     }
 }
 
-/// The protocol level from which a node understands a [`PositionReport`].
+/// The protocol level from which a node understands a [`PositionReport`] and the runs in it.
 pub(crate) const POSITION_LEVEL: u16 = 8;
 
 /// A node's [`Position`], which both sides of a link send once per heartbeat.
@@ -125,6 +125,16 @@ pub(crate) const POSITION_LEVEL: u16 = 8;
 pub(crate) struct PositionReport {
     pub(crate) sender: Heartbeat,
     pub(crate) position: Position,
+}
+
+/// A node numbers its runs separately for each role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
+pub(crate) enum Role {
+    Broker,
+    /// The numbers hold for one [`MemberId::disk`].
+    OnlyController {
+        disk: u64,
+    },
 }
 
 /// Where a node stands in the quorum's log.
@@ -137,8 +147,8 @@ pub(crate) struct Position {
     /// Whether its log has had a topic at any time since it started.
     pub(crate) has_topics: bool,
     pub(crate) state: QuorumState,
-    /// The run that its log directories are from. `None` if that is unknown, or once it has joined.
-    pub(crate) run: Option<u64>,
+    /// The run that its directories are from. `None` if that is unknown, or once it is registered.
+    pub(crate) run: Option<(Role, u64)>,
     /// `None` unless it is the controller.
     pub(crate) level: Option<SupportedLevel>,
 }
@@ -274,12 +284,24 @@ pub(crate) enum ControllerRequest {
         incarnation: u64,
         reports: Vec<LogReport>,
     },
+    /// Registers a node that is only a controller. Protocol level 8.
+    Run {
+        node: i32,
+        disk: u64,
+        incarnation: u64,
+        /// 0 until it has stored the number of this run.
+        run: u64,
+    },
 }
 
 impl ControllerRequest {
     /// The protocol level that a node must support to understand this request.
     pub(crate) fn level(&self) -> u16 {
-        if matches!(self, Self::Logs { .. }) { LOG_REPORT_LEVEL } else { 1 }
+        match self {
+            Self::Logs { .. } => LOG_REPORT_LEVEL,
+            Self::Run { .. } => POSITION_LEVEL,
+            _ => 1,
+        }
     }
 }
 
@@ -302,6 +324,8 @@ pub(crate) enum ReportedLog {
     Present {
         last_epoch: Option<i32>,
         start: i64,
+        /// The start that the log would have without its own retention.
+        requested_start: i64,
         end: i64,
         committed: i64,
         /// The leader epochs with records before the last one, each with its end offset.

@@ -221,6 +221,7 @@ impl Record {
             MetaRecord::AclCreated(it) => Self::AclCreated(it),
             MetaRecord::AclDeleted(it) => Self::AclDeleted(it),
             MetaRecord::CredentialChanged(it) => Self::CredentialChanged(it),
+            MetaRecord::ControllerChanged(_) => return None,
         })
     }
 

@@ -8,7 +8,9 @@ use millrace_tests::{
     kernel::{Signal, signal},
 };
 
-use super::{assert_one_cluster, configure, format, start, wait_until_it_says, wipe};
+use super::{
+    assert_one_cluster, configure, controller_address, format, start, wait_until_it_says, wipe,
+};
 
 /// Running nodes, of which the first `voters` have the controller role.
 fn running(nodes: usize, voters: i32) -> Cluster {
@@ -145,6 +147,58 @@ fn a_deposed_controller_commits_nothing_with_an_old_copy() {
     cluster.start_all();
     assert_one_cluster(&mut cluster, "healed", &[1, 2, 3]);
     assert_eq!(cluster.values("kept"), ["kept"]);
+}
+
+/// Three nodes that are only controllers and one broker, which are all down. Node 1 has a backup
+/// from an earlier run, and node 3 has missed the topic `late`.
+fn dedicated_controllers(snapshot_entries: &str) -> Cluster {
+    let mut cluster = configure(4, 3);
+    for node in &mut cluster.nodes()[..3] {
+        node.set("listeners", &format!("CONTROLLER://{}", controller_address(node)));
+        node.set("process.roles", "controller");
+        node.set("millrace.quorum.snapshot.entries", snapshot_entries);
+    }
+    cluster.nodes().iter().for_each(|node| format(node, &[]));
+    cluster.start_all();
+    cluster.wait_for_voters(&[1, 2, 3]);
+    assert_one_cluster(&mut cluster, "early", &[4]);
+    back_up(cluster.node(1));
+    // Without node 2, a change is committed only if the other two have caught up.
+    cluster.node(2).kill();
+    for (at, id) in [1, 1, 3, 3].into_iter().enumerate() {
+        let path = quorum_file(cluster.node(id)).with_extension("checkpoint");
+        let before = fs::read(&path).ok();
+        assert_one_cluster(&mut cluster, &format!("kept-{at}"), &[4]);
+        eventually("a checkpoint is written", || (fs::read(&path).ok() != before).then_some(()));
+    }
+    cluster.node(2).start();
+    cluster.node(3).kill();
+    assert_one_cluster(&mut cluster, "late", &[4]);
+    [4, 2, 1].iter().for_each(|id| cluster.node(*id).kill());
+    cluster
+}
+
+#[test]
+fn a_restored_dedicated_controller_waits_for_the_absent_voter() {
+    for snapshot_entries in ["10000", "2"] {
+        let mut cluster = dedicated_controllers(snapshot_entries);
+        restore(cluster.node(1));
+        [1, 3].iter().for_each(|id| cluster.node(*id).spawn());
+        eventually("node 3 waits", || {
+            cluster.node(3).latest_log().contains("node 1 runs on an old copy").then_some(())
+        });
+        cluster.start_all();
+        assert_one_cluster(&mut cluster, "healed", &[4]);
+        assert_eq!(cluster.values("late"), ["late"]);
+    }
+}
+
+#[test]
+fn a_dedicated_controller_that_has_only_crashed_waits_for_no_absent_voter() {
+    let mut cluster = dedicated_controllers("10000");
+    start(&mut cluster, &[1, 3, 4]);
+    assert_one_cluster(&mut cluster, "next", &[4]);
+    assert_eq!(cluster.values("late"), ["late"]);
 }
 
 #[test]

@@ -19,7 +19,8 @@ use crate::{
     cluster::{peers::Peers, runtime::Runtime},
     limits::VOTE_DELAY,
     peer::control::{
-        EntryId, EntryMark, MemberId, Position, QuorumState, RaftRequest, SupportedLevel, Vote,
+        EntryId, EntryMark, MemberId, Position, QuorumState, RaftRequest, Role, SupportedLevel,
+        Vote,
     },
 };
 
@@ -31,15 +32,18 @@ pub(super) struct Guard {
     checkpointed: Option<EntryMark>,
     started_at: Duration,
     applied_at_start: Option<EntryId>,
+    last_at_start: Option<EntryId>,
     is_listening: Cell<bool>,
     voters: RefCell<Vec<MemberId>>,
     /// The end of the best log among the voters, shortly after startup or while one is an old copy.
     /// Its last entries may be committed although no checkpoint says so yet.
     best_log: Cell<Option<EntryId>>,
     /// The run that this node's directories are from.
-    run: Option<u64>,
-    /// The brokers' runs in the log at startup, when most of it is not applied yet.
-    logged_runs: BTreeMap<i32, u64>,
+    run: Option<(Role, u64)>,
+    /// Whether the applied metadata has registered this process, so its log has caught up.
+    is_registered: Cell<bool>,
+    /// The nodes' runs in the log at startup, when most of it is not applied yet.
+    logged_runs: BTreeMap<(i32, Role), u64>,
     blocking_old_copy: Cell<Option<i32>>,
 }
 
@@ -58,7 +62,9 @@ impl Guard {
             is_listening: Cell::new(store.has_log()),
             voters: RefCell::default(),
             best_log: Cell::new(None),
-            run,
+            run: run.map(|number| (store.role(), number)),
+            last_at_start: store.last(),
+            is_registered: Cell::new(false),
             logged_runs: store.logged_runs(),
             blocking_old_copy: Cell::new(None),
             runtime,
@@ -86,6 +92,7 @@ impl Guard {
                 && members.chain(seeds).all(|address| has_tried(&self.peers, address));
             self.is_listening.set(self.is_starting() && !has_heard_all && !has_tried_all);
         }
+        self.is_registered.set(self.is_registered());
         self.voters.replace(view.members.iter().filter(|it| it.is_voter).map(|it| it.id).collect());
         let state = match (self.judge_voters(), self.has_committed()) {
             (false, _) => QuorumState::NoMajority,
@@ -93,6 +100,23 @@ impl Guard {
             (true, true) => QuorumState::Working,
         };
         self.publish(state, level);
+    }
+
+    fn is_registered(&self) -> bool {
+        let role = self.store.role();
+        let own = self.store.applied_run(self.store.member().node, role);
+        let is_this_process = |(_, incarnation)| incarnation == self.peers.own().incarnation;
+        match role {
+            Role::Broker => self.store.has_joined(),
+            Role::OnlyController { .. } => {
+                self.is_registered.get() || own.is_some_and(is_this_process)
+            }
+        }
+    }
+
+    /// Whether the applied metadata has replaced what the log had at startup.
+    fn has_caught_up(&self) -> bool {
+        self.store.has_joined() && self.store.applied().map(|it| it.id) >= self.last_at_start
     }
 
     fn has_committed(&self) -> bool {
@@ -130,10 +154,11 @@ impl Guard {
     /// Whether the metadata has a later run of that node than its directories do. That stops
     /// mattering once its process is registered, because all that it forgot precedes that entry.
     fn is_old_copy(&self, position: &Position) -> bool {
-        let (Some(run), node) = (position.run, position.member.node) else { return false };
-        let logged = self.logged_runs.get(&node).copied().filter(|_| !self.store.has_joined());
-        Some(run) < logged.max(self.store.applied_run(node))
-            && self.store.applied_incarnation(node) != self.peers.positions().incarnation_of(node)
+        let (Some((role, run)), node) = (position.run, position.member.node) else { return false };
+        let logged = self.logged_runs.get(&(node, role)).copied().filter(|_| !self.has_caught_up());
+        let (applied, incarnation) = self.store.applied_run(node, role).unzip();
+        Some(run) < logged.max(applied)
+            && incarnation != self.peers.positions().incarnation_of(node)
     }
 
     pub(super) fn blocking_old_copy(&self) -> Option<i32> {
@@ -148,7 +173,7 @@ impl Guard {
             committed: known.max_by_key(|it| it.id),
             has_topics: self.store.has_had_topics(),
             state,
-            run: self.run.filter(|_| !self.store.has_joined()),
+            run: self.run.filter(|_| !self.is_registered()),
             level,
         });
     }

@@ -213,6 +213,11 @@ impl Quorum {
         self.guard.needs_restart()
     }
 
+    /// Completes when the entries that this node has applied are on its disk.
+    pub(super) async fn flush(&self) {
+        self.store.flush().await;
+    }
+
     /// A voter that runs on an old copy of its disk, if that makes elections wait.
     pub(super) fn blocking_old_copy(&self) -> Option<i32> {
         self.guard.blocking_old_copy()

@@ -34,7 +34,7 @@ use crate::{
     cluster::{metadata::Metadata, runtime::Runtime},
     error::{Error, Kind, Result},
     meta::{MetaRecord, replicated::decode_records},
-    peer::control::{Entry, EntryId, EntryMark, MemberId, Payload, Snapshot, Stored, Vote},
+    peer::control::{Entry, EntryId, EntryMark, MemberId, Payload, Role, Snapshot, Stored, Vote},
     planted::{AnyBug, is_planted},
     types::NodeId,
 };
@@ -252,25 +252,43 @@ impl Store {
         seen.get()
     }
 
-    /// The last run of each broker in the log, committed or not. This decodes the whole log.
-    pub(super) fn logged_runs(&self) -> BTreeMap<i32, u64> {
+    /// The last runs of each node in the log, committed or not. This decodes the whole log.
+    pub(super) fn logged_runs(&self) -> BTreeMap<(i32, Role), u64> {
         let mut runs = BTreeMap::new();
         for record in self.0.contents.borrow().meta_records() {
-            if let MetaRecord::BrokerChanged(broker) = record {
-                runs.insert(broker.node.0, broker.run);
-            }
+            match record {
+                MetaRecord::BrokerChanged(it) => runs.insert((it.node.0, Role::Broker), it.run),
+                MetaRecord::ControllerChanged(it) => {
+                    runs.insert((it.node.0, Role::OnlyController { disk: it.disk }), it.number)
+                }
+                _ => None,
+            };
         }
         runs
     }
 
-    /// The last run of a broker in the applied metadata.
-    pub(super) fn applied_run(&self, node: i32) -> Option<u64> {
-        self.0.metadata.image().broker(NodeId(node)).map(|it| it.run)
+    pub(super) fn role(&self) -> Role {
+        match self.0.metadata.image().config().cluster.is_broker {
+            true => Role::Broker,
+            false => Role::OnlyController { disk: self.member().disk },
+        }
     }
 
-    /// The process that the applied metadata has registered as that broker.
-    pub(super) fn applied_incarnation(&self, node: i32) -> Option<u64> {
-        self.0.metadata.image().broker(NodeId(node)).map(|it| it.incarnation)
+    /// Waits for the writes so far. An entry can be applied before this node has fsynced it.
+    pub(super) async fn flush(&self) {
+        self.0.writer.flush().await;
+    }
+
+    /// The run number and the incarnation that the applied metadata has for a node.
+    pub(super) fn applied_run(&self, node: i32, role: Role) -> Option<(u64, u64)> {
+        let (image, node) = (self.0.metadata.image(), NodeId(node));
+        match role {
+            Role::Broker => image.broker(node).map(|it| (it.run, it.incarnation)),
+            Role::OnlyController { disk } => {
+                let run = image.controller_run(node).filter(|it| it.disk == disk);
+                run.map(|it| (it.number, it.incarnation))
+            }
+        }
     }
 
     /// Whether this node has caught up with a controller since it started.

@@ -31,6 +31,10 @@ pub(super) struct Writer {
     /// The writes that have not begun. Raft's log in memory holds the same entries.
     queue: RefCell<VecDeque<(Write, Done)>>,
     filled: Event,
+    submitted: Cell<usize>,
+    /// How many of the submitted writes are durable.
+    durable: Cell<usize>,
+    written: Event,
     /// The number of the write in progress.
     in_progress: Cell<Option<u64>>,
     last_time: Cell<Duration>,
@@ -46,7 +50,14 @@ impl Writer {
     /// Queues a write. `done` is called once it is durable or has failed.
     pub(super) fn submit(&self, write: Write, done: impl FnOnce(io::Result<()>) + 'static) {
         self.queue.borrow_mut().push_back((write, Box::new(done)));
+        self.submitted.update(|count| count + 1);
         self.filled.notify();
+    }
+
+    /// Completes when the writes so far are durable, and never if one fails.
+    pub(super) async fn flush(&self) {
+        let submitted = self.submitted.get();
+        self.written.wait_for(|| (self.durable.get() >= submitted).then_some(())).await;
     }
 
     /// Queues a write at once. The future completes when it is durable.
@@ -96,6 +107,10 @@ impl Writer {
                 self.in_progress.set(None);
                 self.last_time.set(Runtime::current().now() - began);
                 failure = result.err();
+            }
+            if failure.is_none() {
+                self.durable.update(|count| count + waiters.len());
+                self.written.notify();
             }
             for done in waiters {
                 let copy = failure.as_ref().map(|it| io::Error::new(it.kind(), it.to_string()));

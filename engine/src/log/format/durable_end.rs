@@ -13,6 +13,8 @@ use crate::{
 
 const FORMAT: Format = Format { magic: *b"MRDE", version: 1 };
 
+const REQUESTED_START_AT: usize = 64;
+
 /// The file's name.
 pub(crate) const FILE_NAME: &str = "durable-end";
 
@@ -35,6 +37,9 @@ pub(crate) struct Checkpoint {
     /// The offsets that lie between segments, at most `u32::MAX`. Only Kafka's compaction leaves
     /// any. A release that stores this also stores the log start before it removes a segment.
     pub(crate) between_segments: Option<u32>,
+    /// The start that a replica would have without its own retention, if that is not `log_start`.
+    /// It is stored only after all other fields.
+    pub(crate) requested_start: Option<Offset>,
 }
 
 /// What a replica's other files must agree with, so that recovery notices if one is lost.
@@ -73,6 +78,8 @@ impl Checkpoint {
         assert!(self.witness.is_none() || self.high_watermark.is_some(), "no field is skipped");
         content.extend(self.witness.into_iter().flat_map(Witness::encode));
         content.extend(self.between_segments.into_iter().flat_map(u32::to_be_bytes));
+        let requested = self.requested_start.filter(|_| content.len() == REQUESTED_START_AT);
+        content.extend(requested.into_iter().flat_map(|offset| offset.0.to_be_bytes()));
         FORMAT.encode(&content)
     }
 
@@ -99,6 +106,9 @@ impl Checkpoint {
             high_watermark: fields.i64().map(Offset),
             witness: Witness::decode(&mut fields),
             between_segments: Fields::new(&content[at..]).u32(),
+            requested_start: content
+                .get(REQUESTED_START_AT..)
+                .and_then(|rest| Fields::new(rest).i64().map(Offset)),
         };
         record.is_plausible().then_some(record)
     }

@@ -62,6 +62,7 @@ pub(crate) async fn delete_records<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -
             );
             return Err(Error::new(Kind::Invalid, text));
         }
+        state.tasks.retention.request_start(to);
         if to > state.offsets.log_start() {
             state.offsets.set_log_start(to);
             shared.volume.read_ahead().forget_before(shared, to);
@@ -267,6 +268,10 @@ fn next_to_remove<E: Env>(shared: &Shared<E>, check: Check) -> Option<Offset> {
     assert!(start >= base, "the log starts at or behind what was removed");
     let start = start.max(state.offsets.log_start());
     state.offsets.set_log_start(start);
+    if check.local.is_some() {
+        // Only the leader of a tiered topic applies retention, and does so for all replicas.
+        state.tasks.retention.request_start(start);
+    }
     shared.volume.read_ahead().forget_before(shared, start);
     shared.forget_cached(base..oldest.end);
     state.epochs.start_at(start);

@@ -352,6 +352,9 @@ impl<E: Env> Recovery<'_, E> {
             .with_stored_high_watermark(inventory.checkpoint.high_watermark);
         let mut state = State::new(self.settings.clone(), offsets, segments, tail);
         self.mark_replica(&mut state, inventory.checkpoint.witness);
+        let stored = Some(inventory.checkpoint).filter(|it| it.sequence > 0);
+        let requested = stored.map_or(log_start, |it| it.requested_start.unwrap_or(it.log_start));
+        state.tasks.retention.request_start(requested.min(log_start));
         if log_start > inventory.checkpoint.log_start {
             state.status.mark_inferred_start();
         }

@@ -324,6 +324,27 @@ fn retention_is_not_taken_for_a_missing_segment() {
 }
 
 #[test]
+fn a_replica_tells_a_requested_start_from_its_own_retention_after_a_power_cut() {
+    let settings = Settings { retention_bytes: 1_000, ..small_segments() };
+    for requested in [None, Some(Offset(1))] {
+        let world = start(killed_replica(&settings, false), Interruption::Kill);
+        let (log, _) = world.open(&settings);
+        log.set_commit_limit(end(&log));
+        world.sim.settle();
+        world.sim.block_on(async move {
+            log.apply_retention(1_000).await.expect("applied");
+            if let Some(offset) = requested {
+                log.delete_records(offset).await.expect("deleted");
+            }
+        });
+        let world = start(world.sim.crash(SEED), Interruption::PowerCut);
+        let (log, _) = world.open(&settings);
+        assert!(log.offsets().log_start() > Offset(1));
+        assert_eq!(log.requested_start(), requested.unwrap_or_default());
+    }
+}
+
+#[test]
 fn a_move_off_a_disk_too_full_for_retention_is_not_taken_for_a_missing_segment() {
     let settings = Settings { retention_bytes: 1_000, ..small_segments() };
     let world = start(killed_replica(&settings, false), Interruption::Kill);

@@ -127,6 +127,8 @@ pub(crate) fn next_record<E: Env>(shared: &Shared<E>, state: &State<E>) -> Check
         high_watermark: state.offsets.durable_commit(),
         witness: shared.volume.interruption().map(|_| witness(state)),
         between_segments: Some(between_segments(state)),
+        requested_start: Some(state.tasks.retention.requested_start())
+            .filter(|start| *start < state.offsets.log_start()),
     }
 }
 

@@ -18,7 +18,7 @@ use super::records::{
     name,
     partition::PartitionState,
     record::Directory,
-    registration::Registration,
+    registration::{ControllerRun, Registration},
     scram::{CredentialChange, ScramCredential, ScramMechanism},
 };
 use crate::{
@@ -87,6 +87,7 @@ pub struct Image {
     folded: Sorted<String, Arc<str>>,
     mirrors: Sorted<TopicId, Arc<Mirror>>,
     subscriptions: Sorted<Arc<str>, Arc<MetricsSubscription>>,
+    controller_runs: Sorted<NodeId, ControllerRun>,
     tiers: tiers::Tiers,
     removals: removals::Removals,
 }
@@ -123,6 +124,7 @@ impl Image {
             folded: Sorted::default(),
             mirrors: Sorted::default(),
             subscriptions: Sorted::default(),
+            controller_runs: Sorted::default(),
             tiers: tiers::Tiers::default(),
             removals: removals::Removals::default(),
         }
@@ -450,6 +452,18 @@ impl Image {
             true => drop(self.group_overrides.remove(group)),
             false => self.group_overrides.insert(Arc::from(group), Arc::new(overrides)),
         }
+    }
+
+    pub(crate) fn controller_run(&self, node: NodeId) -> Option<ControllerRun> {
+        self.controller_runs.get(&node).copied()
+    }
+
+    pub(super) fn controller_runs(&self) -> impl Iterator<Item = ControllerRun> {
+        self.controller_runs.iter().map(|(_, run)| *run)
+    }
+
+    pub(super) fn set_controller_run(&mut self, run: ControllerRun) {
+        self.controller_runs.insert(run.node, run);
     }
 
     /// All client metrics subscriptions, by name.

@@ -27,6 +27,7 @@ impl State {
         records.retain(|record| !is_local(record));
         let image = self.image();
         records.extend(image.brokers().cloned().map(MetaRecord::BrokerChanged));
+        records.extend(image.controller_runs().map(MetaRecord::ControllerChanged));
         records.extend(image.topics().map(|topic| MetaRecord::PartitionsChanged {
             id: topic.id,
             changes: (0..).zip(topic.partitions.iter().cloned()).collect(),

@@ -20,7 +20,7 @@ use crate::{
         levels::{CLUSTER_FORMAT_LEVEL, PROTOCOL_LEVEL_MAX},
         partition::PartitionState,
         record::MetaRecord,
-        registration::Registration,
+        registration::{ControllerRun, Registration},
         scram::CredentialChange,
     },
     quota::{Entity, Values},
@@ -200,6 +200,7 @@ impl State {
             MetaRecord::MirrorChanged { id, mirror } => self.change_mirror(*id, mirror),
             MetaRecord::SubscriptionChanged { name, settings } => self.subscribe(name, settings),
             MetaRecord::TierChanged(tier) => self.change_tier(tier),
+            MetaRecord::ControllerChanged(run) => self.set_controller_run(*run),
         }
     }
 
@@ -349,6 +350,15 @@ impl State {
             return Err(corrupt("the metadata log of a single node registers a broker".to_owned()));
         }
         self.image.set_broker(node, registration.cloned());
+        Ok(())
+    }
+
+    fn set_controller_run(&mut self, run: ControllerRun) -> Result<()> {
+        if !self.image.is_replicated() {
+            let text = "the metadata log of a single node registers a controller";
+            return Err(corrupt(text.to_owned()));
+        }
+        self.image.set_controller_run(run);
         Ok(())
     }
 

@@ -15,9 +15,10 @@ use crate::{
     meta::{
         image::{Image, Topic},
         records::{
+            levels::CONTROLLER_RUN_LEVEL,
             partition::{NO_LEADER, PartitionState, Replicas},
             record::MetaRecord,
-            registration::Registration,
+            registration::{ControllerRun, Registration},
         },
     },
     planted::{AnyBug, is_planted},
@@ -50,6 +51,8 @@ pub(crate) struct Decisions<'a> {
     image: &'a Image,
     liveness: &'a dyn Fn(&Registration) -> Liveness,
     brokers: BTreeMap<NodeId, Registration>,
+    /// The runs that nodes without the broker role have registered in this round.
+    controller_runs: BTreeMap<NodeId, ControllerRun>,
     full: Vec<NodeId>,
     sick: Vec<NodeId>,
     changed: BTreeMap<TopicPartition, PartitionState>,
@@ -66,7 +69,8 @@ impl<'a> Decisions<'a> {
         let full = full.map(|broker| broker.node).collect();
         let sick = image.brokers().filter(|it| liveness(it) == Liveness::Sick);
         let sick = sick.map(|broker| broker.node).collect();
-        Self { image, liveness, brokers, full, sick, changed: BTreeMap::new() }
+        let (controller_runs, changed) = Default::default();
+        Self { image, liveness, brokers, controller_runs, full, sick, changed }
     }
 
     /// A new incarnation starts fenced, so it never leads in an epoch of the old one (rule 4).
@@ -80,6 +84,16 @@ impl<'a> Decisions<'a> {
         }
         (new.is_fenced, new.run) = (true, old.map_or(0, |old| old.run));
         self.brokers.insert(new.node, new);
+    }
+
+    /// Registers a node that is only a controller. The run number of one disk never decreases.
+    pub(crate) fn register_controller(&mut self, mut new: ControllerRun) {
+        let pending = self.controller_runs.get(&new.node).copied();
+        let old = pending.or(self.image.controller_run(new.node)).filter(|it| it.disk == new.disk);
+        new.number = new.number.max(old.map_or(0, |old| old.number));
+        if old != Some(new) && self.image.protocol_level() >= CONTROLLER_RUN_LEVEL {
+            self.controller_runs.insert(new.node, new);
+        }
     }
 
     /// Lets a broker lead and join ISRs, if the controller can reach it.
@@ -213,6 +227,7 @@ impl<'a> Decisions<'a> {
         let is_new = |broker: &&Registration| image.broker(broker.node) != Some(*broker);
         let mut records: Vec<_> =
             self.brokers.values().filter(is_new).cloned().map(MetaRecord::BrokerChanged).collect();
+        records.extend(self.controller_runs.values().copied().map(MetaRecord::ControllerChanged));
         let alive: Vec<_> = self.brokers.keys().copied().filter(|it| self.can_lead(*it)).collect();
         for topic in image.topics() {
             let mut changes = Vec::new();

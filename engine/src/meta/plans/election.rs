@@ -25,6 +25,8 @@ pub(crate) enum ReplicaLog {
     Present {
         last_epoch: Option<LeaderEpoch>,
         start: Offset,
+        /// The start that the log would have without its own retention.
+        requested_start: Offset,
         end: Offset,
         /// A lower bound of the high watermark.
         committed: Offset,
@@ -59,12 +61,12 @@ impl ReplicaLog {
         has_recorded_start || matches!(other, Self::Present { start: it, .. } if start <= it)
     }
 
-    /// Whether this log is `other` with more records. An earlier start would bring deleted records
-    /// back.
+    /// Whether this log is `other` with more records. It may still have records that `other`
+    /// has let expire, but none that were deleted on request.
     fn extends(self, other: Self) -> bool {
         let (
             Self::Present { last_epoch, start, end, committed, earlier_epochs, .. },
-            Self::Present { last_epoch: other_epoch, start: other_start, end: other_end, .. },
+            Self::Present { last_epoch: other_epoch, requested_start, end: other_end, .. },
         ) = (self, other)
         else {
             return false;
@@ -75,7 +77,7 @@ impl ReplicaLog {
                 .iter()
                 .flatten()
                 .any(|it| Some(it.0) == other_epoch && it.1 >= other_end);
-        shares_its_end && last_epoch >= other_epoch && end > other_end && start >= other_start
+        shares_its_end && last_epoch >= other_epoch && end > other_end && start >= requested_start
     }
 }
 

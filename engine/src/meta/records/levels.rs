@@ -29,3 +29,6 @@ pub(in crate::meta) const TIER_LEVEL: u16 = 7;
 
 /// The protocol level that added pages to the manifests in a bucket.
 pub(in crate::meta) const TIER_PAGE_LEVEL: u16 = 8;
+
+/// The protocol level that added the runs of nodes that are only controllers.
+pub(crate) const CONTROLLER_RUN_LEVEL: u16 = 8;

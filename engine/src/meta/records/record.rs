@@ -14,7 +14,7 @@ use super::{
     name,
     partition::PartitionState,
     quotas,
-    registration::Registration,
+    registration::{ControllerRun, Registration},
     scram::CredentialChange,
 };
 use crate::{
@@ -151,6 +151,8 @@ pub(crate) enum MetaRecord {
     },
     /// A tier was added, changed or removed.
     TierChanged(Tier),
+    /// A node that is only a controller has registered its process or its run number.
+    ControllerChanged(ControllerRun),
 }
 
 const VERSION: u16 = 1;
@@ -177,6 +179,7 @@ const CREDENTIAL_CHANGED: u16 = 21;
 const MIRROR_CHANGED: u16 = 22;
 const SUBSCRIPTION_CHANGED: u16 = 23;
 const TIER_CHANGED: u16 = 24;
+const CONTROLLER_CHANGED: u16 = 25;
 
 /// An empty field that is stored with the settings of a client metrics subscription.
 const SUBSCRIPTION_FIELD: &str = "@client-metrics";
@@ -256,6 +259,7 @@ impl MetaRecord {
             Self::FeatureLevelChanged { feature, level } => features::put(out, *feature, *level),
             Self::PartitionsChanged { id, changes } => put_changes(out, *id, changes),
             Self::BrokerChanged(registration) => registration.put(out),
+            Self::ControllerChanged(run) => run.put(out),
             Self::BrokerRemoved(node) => out.extend(node.0.to_le_bytes()),
             Self::AclCreated(acl) | Self::AclDeleted(acl) => acls::put(out, acl),
             Self::CredentialChanged(change) => change.put(out),
@@ -288,6 +292,7 @@ impl MetaRecord {
             Self::MirrorChanged { .. } => MIRROR_CHANGED,
             Self::SubscriptionChanged { .. } => SUBSCRIPTION_CHANGED,
             Self::TierChanged(_) => TIER_CHANGED,
+            Self::ControllerChanged(_) => CONTROLLER_CHANGED,
         }
     }
 
@@ -336,6 +341,7 @@ impl MetaRecord {
             FEATURE_LEVEL_CHANGED => take_feature_level(&mut rest)?,
             PARTITIONS_CHANGED => rest.changes()?,
             BROKER_CHANGED => Self::BrokerChanged(Registration::take(&mut rest)?),
+            CONTROLLER_CHANGED => Self::ControllerChanged(ControllerRun::take(&mut rest)?),
             PROTOCOL_LEVEL => Self::ProtocolLevel(rest.u16()?),
             BROKER_REMOVED => Self::BrokerRemoved(rest.node()?),
             ACL_CREATED => Self::AclCreated(acls::take(&mut rest)?),

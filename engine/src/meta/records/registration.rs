@@ -1,4 +1,4 @@
-//! What the cluster knows about a broker, and its record.
+//! What the cluster knows about a broker or a controller, and their records.
 
 use super::decoder::{Decoder, put_count, put_text};
 use crate::{limits, types::NodeId};
@@ -34,6 +34,35 @@ pub struct Registration {
     /// The listeners of each node that it presents to clients; more than one node if it has
     /// per-core listeners.
     pub endpoints: Vec<Vec<Endpoint>>,
+}
+
+/// The latest run of a node that is only a controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ControllerRun {
+    pub(crate) node: NodeId,
+    /// The random number of its quorum file, which is new after the disk was wiped.
+    pub(crate) disk: u64,
+    pub(crate) incarnation: u64,
+    /// The highest number that its run file has had; 0 before the first.
+    pub(crate) number: u64,
+}
+
+impl ControllerRun {
+    pub(super) fn put(&self, out: &mut Vec<u8>) {
+        out.extend(self.node.0.to_le_bytes());
+        out.extend(self.disk.to_le_bytes());
+        out.extend(self.incarnation.to_le_bytes());
+        out.extend(self.number.to_le_bytes());
+    }
+
+    pub(super) fn take(rest: &mut Decoder<'_>) -> Result<Self, String> {
+        Ok(Self {
+            node: rest.node()?,
+            disk: rest.i64()?.cast_unsigned(),
+            incarnation: rest.i64()?.cast_unsigned(),
+            number: rest.i64()?.cast_unsigned(),
+        })
+    }
 }
 
 impl Registration {

@@ -45,6 +45,7 @@ impl LogReports {
         let report = ReportedLog::Present {
             last_epoch,
             start,
+            requested_start: log.requested_start().0,
             end,
             committed,
             earlier_epochs,

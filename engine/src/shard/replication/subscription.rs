@@ -249,7 +249,7 @@ impl<E: Env> Subscription<E> {
     fn adopt_start(self: &Rc<Self>, shard: &Shard<E>, partition: &Rc<Partition<E>>) {
         let offsets = partition.log().offsets();
         let start = self.leader_start.get().min(offsets.high_watermark());
-        if start <= offsets.log_start() || self.stored_start.get().is_some() {
+        if start <= partition.log().requested_start() || self.stored_start.get().is_some() {
             return;
         }
         if !partition.tier().gate().may_adopt(self.leader_start.get()) {

@@ -8,9 +8,20 @@ pub(crate) struct Retention {
     removing: Option<Offset>,
     is_overdue: bool,
     is_locked: bool,
+    requested_start: Offset,
 }
 
 impl Retention {
+    /// The start that the log would have without its own retention. DeleteRecords and the leader's
+    /// log start raise it, and the records before it must not come back.
+    pub(crate) fn requested_start(&self) -> Offset {
+        self.requested_start
+    }
+
+    pub(crate) fn request_start(&mut self, start: Offset) {
+        self.requested_start = self.requested_start.max(start);
+    }
+
     /// Takes the right to remove segments, unless another check has it.
     pub(crate) fn try_lock(&mut self) -> bool {
         !std::mem::replace(&mut self.is_locked, true)

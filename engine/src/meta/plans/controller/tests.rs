@@ -71,6 +71,7 @@ fn replica_log(start: i64, committed: i64, epochs: &[(i32, i64)]) -> ReplicaLog 
     ReplicaLog::Present {
         last_epoch,
         start,
+        requested_start: start,
         end,
         committed,
         earlier_epochs,
@@ -235,6 +236,15 @@ fn a_log_that_extends_the_eligible_one_leads_in_its_place() {
     }
     let longer = replica_log(5, 5, &[(1, 10), (2, 21)]);
     assert_eq!(elect(waiting.clone(), longer, replica_log(5, 5, &[])), 1, "the log was empty");
+    let mut expired = eligible;
+    for offset in [9, 20] {
+        if let ReplicaLog::Present { start, .. } = &mut expired {
+            *start = Offset(offset);
+        }
+        assert_eq!(elect(waiting.clone(), longer, expired), 1, "its retention is only behind");
+    }
+    let undeleted = replica_log(4, 5, &[(1, 10), (2, 21)]);
+    assert_eq!(elect(waiting.clone(), undeleted, expired), 3, "it has missed a deletion too");
     let given_up = PartitionState { unclean_epoch: Some(LeaderEpoch(3)), ..waiting.clone() };
     assert_eq!(elect(given_up, longer, eligible), 3, "an unclean election has dropped the tail");
     let restored = PartitionState { emptied: [NodeId(1)][..].into(), ..waiting.clone() };
