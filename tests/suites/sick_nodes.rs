@@ -109,6 +109,8 @@ fn tool(broker: SocketAddr, arguments: &[&str], input: &str) -> String {
 fn assert_quick_start(broker: SocketAddr, topic: &str) {
     tool(broker, &["topics", "create", "--topic", topic, "--partitions", "3"], "");
     tool(broker, &["produce", "--topic", topic], "hello, world\n");
+    // A sick node's copy of the metadata lags, and `consume` does not wait for a topic.
+    eventually("the broker knows the topic", || partitions_at(broker, topic).pop());
     let consume = ["consume", "--topic", topic, "--from-beginning", "--max-messages", "1"];
     assert_eq!(tool(broker, &[&consume[..], &CONSUME_TIMEOUT].concat(), ""), "hello, world\n");
 }
