@@ -149,6 +149,18 @@ fn a_deposed_controller_commits_nothing_with_an_old_copy() {
     assert_eq!(cluster.values("kept"), ["kept"]);
 }
 
+/// Waits until the node's quorum file has a run number of node 1 above `earlier`, and returns it.
+fn wait_for_run_of_node_1(node: &Node, earlier: u64) -> u64 {
+    // Metadata record 25 has 32 bytes. It starts with its type, version and node ID.
+    let number = |record: &[u8]| {
+        let fields = record.strip_prefix(&[25, 0, 1, 0, 1, 0, 0, 0])?;
+        Some(u64::from_le_bytes(*fields.last_chunk()?))
+    };
+    eventually("node 1 has registered its run", || {
+        fs::read(quorum_file(node)).ok()?.windows(32).filter_map(number).find(|it| *it > earlier)
+    })
+}
+
 /// Three nodes that are only controllers and one broker, which are all down. Node 1 has a backup
 /// from an earlier run, and node 3 has missed the topic `late`.
 fn dedicated_controllers(snapshot_entries: &str) -> Cluster {
@@ -162,16 +174,9 @@ fn dedicated_controllers(snapshot_entries: &str) -> Cluster {
     cluster.start_all();
     cluster.wait_for_voters(&[1, 2, 3]);
     assert_one_cluster(&mut cluster, "early", &[4]);
+    let first_run = wait_for_run_of_node_1(cluster.node(3), 0);
     back_up(cluster.node(1));
-    // Without node 2, a change is committed only if the other two have caught up.
-    cluster.node(2).kill();
-    for (at, id) in [1, 1, 3, 3].into_iter().enumerate() {
-        let path = quorum_file(cluster.node(id)).with_extension("checkpoint");
-        let before = fs::read(&path).ok();
-        assert_one_cluster(&mut cluster, &format!("kept-{at}"), &[4]);
-        eventually("a checkpoint is written", || (fs::read(&path).ok() != before).then_some(()));
-    }
-    cluster.node(2).start();
+    wait_for_run_of_node_1(cluster.node(3), first_run);
     cluster.node(3).kill();
     assert_one_cluster(&mut cluster, "late", &[4]);
     [4, 2, 1].iter().for_each(|id| cluster.node(*id).kill());
