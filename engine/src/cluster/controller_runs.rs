@@ -29,17 +29,26 @@ pub(super) async fn register(
         let own = metadata.image().controller_run(node).filter(|it| it.incarnation == incarnation);
         own.map(|it| it.number)
     };
+    let mut has_failed = false;
     loop {
         let before = registered();
         if let Some(number) = before.filter(|_| runs.number().is_none()) {
             quorum.flush().await;
-            let _the_next_round_retries = runs.begin(number, false).await;
+            if let Err(error) = runs.begin(number, false).await
+                && !std::mem::replace(&mut has_failed, true)
+            {
+                crate::notice!(error: "millrace: cannot store the run number, retrying: {error}");
+            }
         }
         let (disk, run) = (quorum.member().disk, runs.number().unwrap_or(0));
         if before < Some(run) && metadata.image().protocol_level() >= CONTROLLER_RUN_LEVEL {
             shared.ask_controller(ControllerRequest::Run { node: node.0, disk, incarnation, run });
         }
         let changed = shared.runtime().wait_for(|| (registered() != before).then_some(()));
-        shared.runtime().within(CONTROLLER_RETRY / 2, changed).await;
+        if runs.number().is_some() && before >= Some(run) {
+            changed.await;
+        } else {
+            shared.runtime().within(CONTROLLER_RETRY / 2, changed).await;
+        }
     }
 }
