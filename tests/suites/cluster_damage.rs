@@ -81,6 +81,62 @@ fn a_replica_with_a_corrupt_last_batch_waits_for_an_intact_one() {
     survives(&mut cluster, "tail", locate, |path, at| edit(path, |it| it[at..at + 4].fill(0xee)));
 }
 
+/// Node 1 has the last in-sync replicas when `damage` takes a record that node 2 has too.
+fn last_replica_waits(
+    settings: &[(&str, &str)],
+    locate: impl Fn(&Node, &str) -> Option<(PathBuf, usize)>,
+    damage: impl FnOnce(&PathBuf, usize),
+) {
+    let mut cluster = Cluster::start_steady(settings);
+    cluster.create_topic("alone", &[&[1]], &[]);
+    let replicated = ["idle", "urgent", "last"];
+    replicated.into_iter().for_each(|topic| cluster.create_topic(topic, &[&[1, 2]], &[]));
+    let mut values = Vec::new();
+    let (path, at) = eventually("the last record is in the file", || {
+        let value = format!("<last {}>", values.len());
+        cluster.append("last", &[("", &value)]);
+        values.push(value.clone());
+        locate(cluster.node(1), &value).filter(|_| values.len() >= 5)
+    });
+    cluster.node(2).kill();
+    replicated.into_iter().for_each(|topic| _ = cluster.wait_for_isr(topic, &[1]));
+    cluster.node(1).kill();
+    damage(&path, at);
+    // A checkpoint of the last batch would turn the truncation into a log that refuses writes.
+    let _may_not_exist = fs::remove_file(cluster.node(1).data_dir().join("last-0/durable-end"));
+    cluster.node(1).start();
+    let _needed_after_a_damaged_journal = cluster.elect(Election::Unclean, "urgent");
+    cluster.append("urgent", &[("", "an operator can end the wait")]);
+    cluster.append("alone", &[("", "an only replica does not wait")]);
+    // On a slow host, a checkpoint may have made the damage harmless.
+    if cluster.wait_for("last", "it is listed", |_| true).leader == 1 {
+        assert_eq!(cluster.values("last"), values, "the damaged replica leads");
+    }
+    cluster.node(2).start();
+    cluster.wait_for_isr("idle", &[1, 2]);
+    let _needed_if_a_high_watermark_was_stored = cluster.elect(Election::Unclean, "last");
+    cluster.wait_for_isr("last", &[1, 2]);
+    assert_eq!(cluster.values("last"), values);
+}
+
+#[test]
+fn the_last_in_sync_replica_waits_for_the_others_if_its_journal_is_corrupt() {
+    let locate = |node: &Node, value: &str| find(journals(node), value);
+    last_replica_waits(&JOURNALS, locate, |path, at| edit(path, |bytes| bytes[at] ^= 1));
+}
+
+#[test]
+fn the_last_in_sync_replica_waits_for_the_others_if_its_journal_is_missing() {
+    let locate = |node: &Node, value: &str| find(journals(node), value);
+    last_replica_waits(&JOURNALS, locate, |path, _| fs::remove_file(path).expect("removed"));
+}
+
+#[test]
+fn the_last_in_sync_replica_waits_for_the_others_if_its_last_batch_is_corrupt() {
+    let locate = |node: &Node, value: &str| find(node.segments("last-0"), value);
+    last_replica_waits(&[], locate, |path, at| edit(path, |it| it[at..at + 4].fill(0xee)));
+}
+
 #[test]
 fn a_node_with_a_corrupt_quorum_file_and_partition_metadata_comes_back_by_itself() {
     let mut cluster = Cluster::start_steady(&[]);

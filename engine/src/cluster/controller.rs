@@ -224,5 +224,8 @@ fn consider_partition(decisions: &mut Decisions<'_>, node: NodeId, request: &Par
         PartitionAction::Disqualify { leader_epoch, is_empty } => {
             decisions.disqualify(id, node, LeaderEpoch(leader_epoch), is_empty);
         }
+        PartitionAction::Suspect { leader_epoch } => {
+            decisions.suspect(id, node, LeaderEpoch(leader_epoch));
+        }
     }
 }

@@ -201,6 +201,13 @@ pub(super) fn log_losses(before: &Image, after: &Image) {
                 crate::notice!(error: "millrace: unclean election: broker {leader} leads \
                                        {name}-{index} although it was not in sync, so records may \
                                        be lost");
+            } else if let (None, Some(NodeId(last))) = (old.suspect(), new.suspect()) {
+                crate::notice!(
+                    error: "millrace: {name}-{index} waits for all its brokers, because its last \
+                     complete log, on broker {last}, may have lost records to corruption; if one \
+                     is gone for good, run `millrace topics elect-leaders --election-type unclean \
+                     --topic {name} --partition {index}`"
+                );
             } else if is_stranded(old) && !is_stranded(new) {
                 crate::notice!(
                     "millrace: broker {leader} has a log of {name}-{index} again and leads it, \
@@ -222,8 +229,8 @@ pub(super) fn log_losses(before: &Image, after: &Image) {
             {
                 crate::notice!(
                     error: "millrace: {name}-{index} has no leader, because its last complete log, \
-                     on broker {last}, is missing or may be an old copy; restart that broker with \
-                     its latest disk, or accept a loss of records with `millrace topics \
+                     on broker {last}, is missing, too short or an old copy; restart that broker \
+                     with its latest disk, or accept a loss of records with `millrace topics \
                      elect-leaders --election-type unclean --topic {name} --partition {index}`"
                 );
             }

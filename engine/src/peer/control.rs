@@ -101,6 +101,10 @@ pub(crate) struct HealthReport {
 // The stalls take the place of padding, which releases before 0.4.0 fill with zeros and ignore.
 const _: () = assert!(size_of::<ArchivedHealthReport>() == 16);
 
+// A new variant must not change the size that older releases expect.
+const _: () = assert!(size_of::<ArchivedPartitionAction>() == 16);
+const _: () = assert!(size_of::<ArchivedControllerRequest>() == 40);
+
 /// A duration in tenths of a second. The largest value stands for all longer ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub(crate) struct Tenths(u16);
@@ -352,6 +356,9 @@ pub(crate) enum PartitionAction {
     AlterIsr { partition_epoch: i32, isr: Vec<(i32, u64)> },
     /// The replica may lack committed records. With `is_empty`, its log is missing or an old copy.
     Disqualify { leader_epoch: i32, is_empty: bool },
+    /// The same for the last electable replica, whose recovery has dropped corrupt records. The
+    /// next election then waits for all replicas. It needs [`LOG_REPORT_LEVEL`].
+    Suspect { leader_epoch: i32 },
 }
 
 /// Metadata records that take effect only if the metadata still has the version they were planned

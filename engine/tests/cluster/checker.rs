@@ -43,6 +43,8 @@ pub struct History {
     deletable: Offset,
     /// The bucket has the records before this offset, so that no disk needs them.
     uploaded: Offset,
+    /// Whether an operator has asked for an unclean election. It must still lose nothing.
+    is_election_requested: bool,
     violation: Option<String>,
 }
 
@@ -69,6 +71,10 @@ impl History {
         self.deletable = self.deletable.max(below);
     }
 
+    pub fn expect_unclean_election(&mut self) {
+        self.is_election_requested = true;
+    }
+
     pub fn allow_local_deletion(&mut self, below: Offset) {
         self.uploaded = below;
     }
@@ -92,20 +98,25 @@ impl History {
     }
 
     /// Every replica that may be elected has fsynced every committed record, in a segment or in a
-    /// journal.
+    /// journal. One that has reported a loss is checked again as soon as an election chooses it.
     pub fn check_replicas(&mut self, state: &PartitionState, replicas: &[(NodeId, LogOffsets)]) {
         for (_, offsets) in replicas {
             self.committed_end = self.committed_end.max(offsets.high_watermark());
         }
         let (end, deletable) = (self.committed_end, self.deletable.max(self.uploaded));
-        for (node, offsets) in replicas.iter().filter(|(node, _)| state.is_electable(*node)) {
+        let is_trusted = |node: &NodeId| {
+            state.is_electable(*node) && !(state.isr.is_empty() && state.emptied.contains(node))
+        };
+        for (node, offsets) in replicas.iter().filter(|(node, _)| is_trusted(node)) {
             self.require(offsets.ack_end() >= end && offsets.log_start() <= deletable, || {
                 format!(
                     "{end} is committed, but {node:?} has {offsets:?} and is electable: {state:?}"
                 )
             });
         }
-        self.require(state.unclean_epoch.is_none(), || format!("an unclean election: {state:?}"));
+        self.require(state.unclean_epoch.is_none() || self.is_election_requested, || {
+            format!("an unclean election: {state:?}")
+        });
     }
 
     /// At the end, the replicas are equal, have all that was committed, and have each producer's

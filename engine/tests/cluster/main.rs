@@ -102,18 +102,25 @@ fn run(seed: u64, faults: &[Fault]) -> Result<u64, String> {
     run_world(World::new(seed), faults)
 }
 
+fn run_mixed_faults(seed: u64) -> Result<u64, String> {
+    let faults = all_faults_and(&match seed % 5 {
+        0 => Vec::new(),
+        1 => [&[Fault::NodeStateChange; 6][..], &[Fault::Slowness; 4]].concat(),
+        2 => AIMED_AT_REPLICATION.to_vec(),
+        3 => damage(),
+        _ => one_sick_node().repeat(3),
+    });
+    run(seed, &faults)
+}
+
 #[test]
 fn nothing_committed_is_lost_and_the_cluster_recovers() {
-    run_seeds("nothing_committed", 20, |seed| {
-        let faults = all_faults_and(&match seed % 5 {
-            0 => Vec::new(),
-            1 => [&[Fault::NodeStateChange; 6][..], &[Fault::Slowness; 4]].concat(),
-            2 => AIMED_AT_REPLICATION.to_vec(),
-            3 => damage(),
-            _ => one_sick_node().repeat(3),
-        });
-        run(seed, &faults)
-    });
+    run_seeds("nothing_committed", 20, run_mixed_faults);
+}
+
+#[test]
+fn a_dead_node_that_becomes_the_last_in_sync_replica_is_not_elected_with_a_corrupt_journal() {
+    run_mixed_faults(1_798_740_953).unwrap_or_else(|violation| panic!("{violation}"));
 }
 
 #[test]

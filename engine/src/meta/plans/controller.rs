@@ -196,6 +196,21 @@ impl<'a> Decisions<'a> {
         self.change(id, state);
     }
 
+    /// Disqualifies a replica whose recovery has dropped corrupt records. If it is the last
+    /// electable one, it stays eligible, and the election waits for the logs of the others.
+    pub(crate) fn suspect(&mut self, id: TopicPartition, node: NodeId, leader_epoch: LeaderEpoch) {
+        if let Some((mut state, min_isr)) = self.current(id)
+            && state.leader_epoch == leader_epoch
+            && state.depends_on(node)
+            && !state.emptied.contains(&node)
+        {
+            set_isr(&mut state, Replicas::new(), min_isr);
+            state.emptied.push(node);
+            self.change(id, state);
+        }
+        self.disqualify(id, node, leader_epoch, false);
+    }
+
     /// Gives a topic more replicas as brokers join, up to `wanted`.
     pub(crate) fn grow(&mut self, topic: &Topic, wanted: usize) {
         let is_usable =
@@ -265,7 +280,7 @@ impl<'a> Decisions<'a> {
 
     /// The live brokers, without the sick ones if a healthy replica is as fit to lead.
     fn candidates<'b>(&self, state: &PartitionState, alive: &'b [NodeId]) -> Cow<'b, [NodeId]> {
-        if self.sick.is_empty() {
+        if self.sick.is_empty() || state.suspect().is_some() {
             return alive.into();
         }
         let is_healthy = |node: &NodeId| alive.contains(node) && self.is_healthy(*node);

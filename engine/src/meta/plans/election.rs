@@ -131,8 +131,16 @@ impl Election<'_> {
             // A topic without fsync accepts that a power cut takes committed records.
             if self.topic.config.flush_messages <= 1 && self.lacks_committed(state, node) {
                 state.eligible.retain(|other| *other != node);
+                state.emptied.retain(|other| *other != node);
                 state.emptied.push(node);
             }
+        }
+        let suspect = state.suspect();
+        if suspect.is_some_and(|node| self.awaits_comparison(state, node)) {
+            return;
+        }
+        if suspect.is_some_and(|node| self.is_outdone(state, node)) {
+            state.eligible.clear();
         }
         let returned = state.emptied.last().copied().filter(|it| self.has_returned(state, *it));
         let is_clean = |node: NodeId| {
@@ -156,7 +164,7 @@ impl Election<'_> {
         assert!(!state.isr.contains(&leader), "a live in-sync replica would have led at once");
         state.leader = leader;
         state.eligible.extend(state.isr.drain(..));
-        state.eligible.retain(|node| clean.is_some() && *node != leader);
+        state.eligible.retain(|node| clean.is_some() && *node != leader && Some(*node) != suspect);
         state.emptied.retain(|node| *node != leader);
         state.isr.push(leader);
         if clean.is_none() {
@@ -172,6 +180,28 @@ impl Election<'_> {
     fn awaits_reports(&self, state: &PartitionState) -> bool {
         let is_alone = state.replicas.len() == 1 && state.eligible.len() == 1;
         !is_alone && self.logs.awaited.iter().any(|node| self.log_of(*node).is_none())
+    }
+
+    /// Whether a replica that cannot lead yet may have the records that `suspect` has dropped. An
+    /// unclean election waits only for the brokers that respond.
+    fn awaits_comparison(&self, state: &PartitionState, suspect: NodeId) -> bool {
+        let is_awaited =
+            |node: &&NodeId| !self.allows_unclean || self.logs.responding.contains(node);
+        state.replicas.iter().filter(is_awaited).any(|node| {
+            self.log_of(*node).zip(self.log_of(suspect)).is_none_or(|(log, own)| {
+                let is_pending = log.is_being_read() || !self.alive.contains(node);
+                (log.is_longer_than(own) && is_pending)
+                    || (own == ReplicaLog::Unusable && !self.allows_unclean)
+            })
+        })
+    }
+
+    /// Whether another log may have what `suspect` has dropped, but is no extension of its log.
+    fn is_outdone(&self, state: &PartitionState, suspect: NodeId) -> bool {
+        matches!(self.log_of(suspect), Some(ReplicaLog::Present { .. }))
+            && self.best_extension(state, suspect).is_none()
+            && (self.lacks_an_epoch(state, suspect)
+                || state.replicas.iter().any(|node| self.can_replace(state, *node, suspect)))
     }
 
     /// The running candidate with the best log. Among equals it is the first that can lead now.

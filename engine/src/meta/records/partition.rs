@@ -28,7 +28,8 @@ pub struct PartitionState {
     /// while there are any.
     pub eligible: Replicas,
     /// Replicas that have lost their log, or have an old copy of it, and have not been in sync
-    /// since. The one that was electable for longest is last.
+    /// since. The one that was electable for longest is last. It is still eligible if it may only
+    /// have lost the end of its log.
     pub emptied: Replicas,
     /// Replicas that a reassignment adds.
     pub adding: Replicas,
@@ -83,6 +84,11 @@ impl PartitionState {
     #[must_use]
     pub fn depends_on(&self, node: NodeId) -> bool {
         self.is_electable(node) && self.isr.len() + self.eligible.len() == 1
+    }
+
+    /// The last eligible replica, if its recovery has dropped corrupt records.
+    pub(crate) fn suspect(&self) -> Option<NodeId> {
+        self.eligible.iter().copied().find(|node| self.emptied.contains(node))
     }
 
     /// Whether a reassignment is in progress.

@@ -19,6 +19,8 @@ use crate::{
 pub(in crate::shard) enum FaultKind {
     /// The log is valid, but may have lost its end.
     Stale,
+    /// The log is valid, but recovery has dropped corrupt records that may have been acknowledged.
+    Truncated,
     /// The log is valid, but its disk is from an earlier run of the node.
     OldCopy,
     /// The log cannot be opened, or has failed.

@@ -14,8 +14,8 @@ use crate::{
     error::{Error, Kind, Result},
     io::Env,
     log::{Interruption, LossMarker},
-    meta::{Image, NO_LEADER, PartitionState},
-    peer::control::{PartitionAction, ReportedLog},
+    meta::{Image, NO_LEADER, PartitionState, Topic},
+    peer::control::{LOG_REPORT_LEVEL, PartitionAction, ReportedLog},
     planted::{AnyBug, is_planted},
     shard::{
         Shard,
@@ -29,19 +29,63 @@ struct Fault {
     kind: FaultKind,
     /// The last leader epoch in which the replica may have led or acknowledged.
     epoch: LeaderEpoch,
+    /// The worst kind so far that takes acknowledged records. A later failure must not hide it.
+    loss: Option<FaultKind>,
 }
 
 impl Fault {
-    /// Whether even the last electable replica must wait for a comparison of the logs.
+    fn new(kind: FaultKind, epoch: LeaderEpoch) -> Self {
+        Self { kind, epoch, loss: None }
+    }
+
+    fn add(&mut self, kind: FaultKind, epoch: LeaderEpoch) {
+        if kind > self.kind {
+            (self.kind, self.epoch) = (kind, epoch);
+        }
+        let is_loss =
+            matches!(kind, FaultKind::Truncated | FaultKind::OldCopy | FaultKind::Missing);
+        if is_loss && Some(kind) > self.loss {
+            (self.loss, self.epoch) = (Some(kind), epoch);
+        }
+    }
+
+    /// Whether even the last electable replica loses its eligibility.
     fn is_lost(self) -> bool {
-        matches!(self.kind, FaultKind::Missing | FaultKind::OldCopy)
+        self.loss >= Some(FaultKind::OldCopy) && self.kind != FaultKind::Uncreated
+    }
+
+    /// Whether the partition depends on a truncated log, and does not wait for the others yet.
+    fn needs_comparison(self, state: &PartitionState, own: NodeId) -> bool {
+        self.loss == Some(FaultKind::Truncated)
+            && state.replicas.len() > 1
+            && state.depends_on(own)
+            && state.suspect().is_none()
     }
 
     fn is_unreported(self, state: &PartitionState, own: NodeId) -> bool {
         // An unclean election may choose a replica that has lost its log.
         let is_lost = self.is_lost() && state.unclean_epoch <= Some(self.epoch);
         let can_be_spared = is_lost || !state.depends_on(own);
-        state.leader_epoch == self.epoch || (state.is_electable(own) && can_be_spared)
+        state.leader_epoch == self.epoch
+            || (state.is_electable(own) && can_be_spared)
+            || self.needs_comparison(state, own)
+    }
+
+    fn report(self, state: &PartitionState, own: NodeId) -> PartitionAction {
+        let leader_epoch = state.leader_epoch.0;
+        match self.needs_comparison(state, own) {
+            true => PartitionAction::Suspect { leader_epoch },
+            false => PartitionAction::Disqualify { leader_epoch, is_empty: self.is_lost() },
+        }
+    }
+}
+
+/// The fault of a log whose end recovery may have dropped. A topic without fsync accepts that loss,
+/// and older releases cannot compare logs.
+fn lost_end(image: &Image, topic: &Topic) -> FaultKind {
+    match topic.config.flush_messages <= 1 && image.protocol_level() >= LOG_REPORT_LEVEL {
+        true => FaultKind::Truncated,
+        false => FaultKind::Stale,
     }
 }
 
@@ -111,7 +155,8 @@ impl<E: Env> Shard<E> {
                     replicator.faults.expected.borrow_mut().insert(id, kind);
                 }
                 if state.is_electable(own) && is_stale {
-                    let kind = if is_old_copy { FaultKind::OldCopy } else { FaultKind::Stale };
+                    let kind =
+                        if is_old_copy { FaultKind::OldCopy } else { lost_end(&image, topic) };
                     self.raise_fault(id, kind);
                 }
             }
@@ -151,10 +196,8 @@ impl<E: Env> Shard<E> {
         let Some(state) = hosted(&image, id) else { return };
         let mut known = replicator.faults.known.borrow_mut();
         let is_new = !known.contains_key(&id);
-        let fault = known.entry(id).or_insert(Fault { kind, epoch: state.leader_epoch });
-        if kind > fault.kind {
-            *fault = Fault { kind, epoch: state.leader_epoch };
-        }
+        let epoch = state.leader_epoch;
+        known.entry(id).or_insert(Fault::new(kind, epoch)).add(kind, epoch);
         drop(known);
         replicator.proofs.withdraw(id);
         if let Some(partition) = self.find(id).filter(|_| is_new) {
@@ -178,8 +221,8 @@ impl<E: Env> Shard<E> {
     /// Raises the faults that only a log that was just opened shows.
     pub(super) fn check_recovered_log(&self, partition: &Partition<E>) {
         let (log, image) = (partition.log(), self.replicator().image());
-        if log.is_suspect() {
-            self.raise_fault(partition.id, FaultKind::Stale);
+        if let Some(topic) = image.topic_by_id(partition.id.topic).filter(|_| log.is_suspect()) {
+            self.raise_fault(partition.id, lost_end(&image, topic));
         }
         if hosted(&image, partition.id).is_some_and(|it| log.latest_epoch() > Some(it.leader_epoch))
         {
@@ -208,9 +251,12 @@ impl<E: Env> Shard<E> {
                 continue;
             };
             if fault.is_unreported(state, own) {
-                let (leader_epoch, is_empty) = (state.leader_epoch.0, fault.is_lost());
-                requests.push(id, PartitionAction::Disqualify { leader_epoch, is_empty });
+                requests.push(id, fault.report(state, own));
                 continue;
+            }
+            if fault.loss == Some(FaultKind::Truncated) {
+                // A fault that outlasts the election must not ask for another one.
+                faults.known.borrow_mut().insert(id, Fault { loss: None, ..fault });
             }
             let has_other_leader = state.leader != own && state.leader != NO_LEADER;
             match (fault.kind, self.find(id)) {
@@ -225,8 +271,8 @@ impl<E: Env> Shard<E> {
                 (FaultKind::Damaged, Some(it)) if has_other_leader && !state.is_electable(own) => {
                     self.schedule_repair(&it, RepairKind::Rebuild);
                 }
-                (FaultKind::Stale | FaultKind::OldCopy | FaultKind::Offline, Some(it))
-                    if !it.log().may_have_lost_its_end() =>
+                (kind, Some(it))
+                    if kind < FaultKind::Damaged && !it.log().may_have_lost_its_end() =>
                 {
                     faults.clear(id);
                 }

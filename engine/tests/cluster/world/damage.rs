@@ -1,11 +1,15 @@
 //! Flipped bits and lost files.
 //!
 //! Damage stays within what replication can tolerate. It hits the same node throughout a run, and
-//! only while all replicas are in sync, so another electable replica has every committed record.
+//! only while all replicas are in sync, so another replica has every committed record.
 
 use std::path::{Path, PathBuf};
 
-use millrace_engine::{batch::Header, log::is_journal_name};
+use millrace_engine::{
+    batch::Header,
+    log::is_journal_name,
+    meta::{Command, NO_LEADER, PartitionChange},
+};
 
 use super::{World, faults::AIM_MS};
 use crate::{machine::Ending, node::SCRUB_INTERVAL_MS};
@@ -113,6 +117,29 @@ impl World {
         }
         self.heal();
         Ok(())
+    }
+
+    /// With `min.insync.replicas=1`, an ISR can shrink to the damaged node before its death is
+    /// noticed. If that log lacks committed records, this asks for an unclean election, as the
+    /// manual says. Returns whether it has asked for any.
+    pub(super) fn elect_over_truncated_logs(&mut self) -> bool {
+        let mut changes = Vec::new();
+        for (at, load) in self.loads.iter().enumerate() {
+            let Some((id, state)) = self.state(at) else { continue };
+            let [last] = state.emptied[..] else { continue };
+            let (machine, mut history) = (self.machine(last), load.history().borrow_mut());
+            let end = machine.log_of(id).map(|log| log.offsets().log_end());
+            let is_short = end.is_some_and(|end| end < history.committed_end());
+            if state.leader == NO_LEADER && machine.is_damaged() && is_short {
+                history.expect_unclean_election();
+                changes.push((id, PartitionChange::ElectUnclean));
+            }
+        }
+        let is_needed = !changes.is_empty();
+        if is_needed {
+            self.submit(Command::ChangePartitions(changes));
+        }
+        is_needed
     }
 
     /// The files of this kind that hold anything. Those that are set aside or deleted do not count.

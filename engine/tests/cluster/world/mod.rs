@@ -152,6 +152,9 @@ impl World {
             Err(text) if text.starts_with(LIVENESS) && self.awaits_wiped_disk() => {
                 return Ok(0);
             }
+            Err(text) if text.starts_with(LIVENESS) && self.elect_over_truncated_logs() => {
+                self.await_acknowledgements()?;
+            }
             acknowledged => acknowledged?,
         }
         self.is_loaded = false;

@@ -314,3 +314,47 @@ fn a_longer_log_must_be_readable_and_have_all_first_records() {
         assert_eq!(partition.leader.0, leader, "{running:?} and {absent:?}");
     }
 }
+
+#[test]
+fn a_truncated_last_replica_is_compared_with_all_others() {
+    let mut state = cluster("min.insync.replicas", "1");
+    round(&mut state, &[3]);
+    let (image, topic) = (state.image(), state.image().topic("topic").expect("made"));
+    let mut decisions = Decisions::new(image, &|_| Liveness::Alive);
+    decisions.suspect(ID, NodeId(3), topic.partitions[0].leader_epoch);
+    let (waiting, _) = decisions.current(ID).expect("made");
+    let (own, longer) = (replica_log(5, 5, &[(2, 20)]), replica_log(5, 5, &[(2, 21)]));
+    // Node 1 can lead, and node 2 cannot. The leaders are those of a clean and an unclean election.
+    for (running, absent, leaders, why) in [
+        (own, None, [-1, 3], "a log is unknown"),
+        (longer, None, [-1, 1], "an unknown log may be longer still"),
+        (own, Some(own), [3, 3], "no log is longer"),
+        (own, Some(longer), [-1, 1], "the longer log cannot lead"),
+        (longer, Some(own), [1, 1], "the longer log can lead"),
+        (doubtful(longer, None), Some(own), [-1, 3], "its tail is being read"),
+        (replica_log(4, 5, &[(2, 21)]), Some(own), [1, 1], "it has missed a deletion"),
+        (replica_log(5, 5, &[(2, 20), (3, 21)]), Some(own), [1, 1], "it has a later epoch"),
+        (replica_log(5, 5, &[(3, 21)]), Some(own), [-1, 1], "that epoch may not follow"),
+        (replica_log(5, 21, &[(2, 21)]), Some(own), [-1, 1], "committed records are lost"),
+    ] {
+        let mut reported = vec![(NodeId(1), running), (NodeId(3), own)];
+        reported.extend(absent.map(|log| (NodeId(2), log)));
+        let (alive, logs) =
+            (&[NodeId(1), NodeId(3)], &KnownLogs { reported, ..KnownLogs::default() });
+        let elected = [false, true].map(|allows_unclean| {
+            let mut partition = waiting.clone();
+            Election { image, topic, alive, logs, allows_unclean }.hold(&mut partition);
+            assert!(partition.leader == NO_LEADER || partition.eligible.is_empty(), "{why}");
+            partition.leader.0
+        });
+        assert_eq!(elected, leaders, "{why}");
+    }
+    let (deposed, later) = (replica_log(5, 5, &[(2, 40)]), replica_log(5, 5, &[(2, 25), (3, 30)]));
+    for (own, leader) in [(own, 2), (ReplicaLog::Unusable, -1)] {
+        let reported = vec![(NodeId(1), deposed), (NodeId(2), later), (NodeId(3), own)];
+        let (alive, logs) = (&waiting.replicas, &KnownLogs { reported, ..KnownLogs::default() });
+        let mut partition = waiting.clone();
+        Election { image, topic, alive, logs, allows_unclean: false }.hold(&mut partition);
+        assert_eq!(partition.leader.0, leader, "{own:?}");
+    }
+}
