@@ -124,6 +124,11 @@ fn a_dead_node_that_becomes_the_last_in_sync_replica_is_not_elected_with_a_corru
 }
 
 #[test]
+fn a_log_that_has_lost_its_first_segment_commits_nothing() {
+    run_mixed_faults(1_798_749_348).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
 fn formatted_nodes_form_one_cluster() {
     notice::set_level(if is_verbose() { Level::Info } else { Level::Fatal });
     run_seeds("formatted_nodes", 40, |seed| World::new(seed).form_formatted());

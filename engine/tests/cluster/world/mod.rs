@@ -429,7 +429,12 @@ impl World {
         let Some((id, state)) = self.state(at) else { return Ok(()) };
         let offsets = |(node, machine): (i32, &Machine)| {
             let log = machine.log_of(id).filter(|_| !machine.may_be_assessing_damage())?;
-            Some((NodeId(node), log.offsets()))
+            let (node, offsets) = (NodeId(node), log.offsets());
+            // A high watermark is never below the log start, which a lost first segment raises.
+            let proves_nothing = machine.is_damaged()
+                && !state.is_electable(node)
+                && offsets.high_watermark() == offsets.log_start();
+            (!proves_nothing).then_some((node, offsets))
         };
         let replicas: Vec<_> = (1..).zip(&self.machines).filter_map(offsets).collect();
         let (load, now_ms) = (&self.loads[at], self.now_ms);
