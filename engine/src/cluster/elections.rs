@@ -205,8 +205,8 @@ pub(super) fn log_losses(before: &Image, after: &Image) {
                 crate::notice!(
                     error: "millrace: {name}-{index} waits for all its brokers, because its last \
                      complete log, on broker {last}, may have lost records to corruption; if one \
-                     is gone for good, run `millrace topics elect-leaders --election-type unclean \
-                     --topic {name} --partition {index}`"
+                     is gone for good, give up the records that only it has with `millrace topics \
+                     elect-leaders --election-type unclean --topic {name} --partition {index}`"
                 );
             } else if is_stranded(old) && !is_stranded(new) {
                 crate::notice!(
@@ -229,8 +229,9 @@ pub(super) fn log_losses(before: &Image, after: &Image) {
             {
                 crate::notice!(
                     error: "millrace: {name}-{index} has no leader, because its last complete log, \
-                     on broker {last}, is missing, too short or an old copy; restart that broker \
-                     with its latest disk, or accept a loss of records with `millrace topics \
+                     on broker {last}, is missing, too short or an old copy; start all its \
+                     brokers with their latest disks; if it still waits, elect the best running \
+                     replica, and lose the records that it lacks, with `millrace topics \
                      elect-leaders --election-type unclean --topic {name} --partition {index}`"
                 );
             }

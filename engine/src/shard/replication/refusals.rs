@@ -63,9 +63,8 @@ impl<E: Env> Shard<E> {
         let (name, leader, last) = (self.name_of(id), state.leader.0, committed.plus(-1));
         crate::notice!(
             error: "millrace: {name} refuses to drop the committed offsets {from} to {last}, which \
-             its leader, broker {leader}, lacks although no unclean election took place; this \
-             replica keeps its log and stops following; see \"A leader lacks committed records\" \
-             in docs/recovery.md"
+             its leader, broker {leader}, lacks; this replica keeps its log and stops following; \
+             see \"A leader lacks committed records\" in docs/recovery.md"
         );
         true
     }

@@ -307,9 +307,10 @@ const OF_PARTITIONS: [(&str, &str, &str); 5] = [
     (
         "partitions_offline",
         "without a leader, so reads and writes fail",
-        "Bring back the replicas on BROKERS, with their latest disks. The log of a running \
-         broker says what its replica waits for; on a single node it also names the remedy. If a \
-         cluster has lost those disks for good, `millrace topics elect-leaders --election-type \
+        "Bring back the replicas on BROKERS, with their latest disks. Their logs and the \
+         controller's say what a partition waits for; a single node's log also names the remedy. \
+         If a cluster has lost those disks for good, or a partition still waits although all of \
+         them are back, `millrace topics elect-leaders --election-type \
          unclean --topic T --partition N` elects the best log that is left, which can lose \
          acknowledged records. Then reset the group offsets that lie beyond the new log end.",
     ),
