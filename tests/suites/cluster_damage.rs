@@ -81,6 +81,14 @@ fn a_replica_with_a_corrupt_last_batch_waits_for_an_intact_one() {
     survives(&mut cluster, "tail", locate, |path, at| edit(path, |it| it[at..at + 4].fill(0xee)));
 }
 
+/// Repeats an unclean election until the topic has a leader, because a request can time out.
+fn elect_if_needed(cluster: &mut Cluster, topic: &str) {
+    eventually("the topic has a leader", || {
+        let _may_not_be_needed = cluster.elect(Election::Unclean, topic);
+        (cluster.wait_for(topic, "it is listed", |_| true).leader != -1).then_some(())
+    });
+}
+
 /// Node 1 has the last in-sync replicas when `damage` takes a record that node 2 has too.
 fn last_replica_waits(
     settings: &[(&str, &str)],
@@ -105,7 +113,7 @@ fn last_replica_waits(
     // A checkpoint of the last batch would turn the truncation into a log that refuses writes.
     let _may_not_exist = fs::remove_file(cluster.node(1).data_dir().join("last-0/durable-end"));
     cluster.node(1).start();
-    let _needed_after_a_damaged_journal = cluster.elect(Election::Unclean, "urgent");
+    elect_if_needed(&mut cluster, "urgent");
     cluster.append("urgent", &[("", "an operator can end the wait")]);
     cluster.append("alone", &[("", "an only replica does not wait")]);
     // On a slow host, a checkpoint may have made the damage harmless.
@@ -114,7 +122,8 @@ fn last_replica_waits(
     }
     cluster.node(2).start();
     cluster.wait_for_isr("idle", &[1, 2]);
-    let _needed_if_a_high_watermark_was_stored = cluster.elect(Election::Unclean, "last");
+    // The partition still waits if node 2 had stored a high watermark that proves the loss.
+    elect_if_needed(&mut cluster, "last");
     cluster.wait_for_isr("last", &[1, 2]);
     assert_eq!(cluster.values("last"), values);
 }
