@@ -4,6 +4,7 @@
 
 mod acl;
 mod cluster;
+mod compaction;
 mod log;
 mod mirror;
 mod placement;
@@ -15,7 +16,8 @@ mod transactions;
 use std::time::Duration;
 
 pub use self::{
-    acl::*, cluster::*, log::*, mirror::*, share_groups::*, streams::*, transactions::*,
+    acl::*, cluster::*, compaction::*, log::*, mirror::*, share_groups::*, streams::*,
+    transactions::*,
 };
 pub(crate) use self::{placement::*, tier::*};
 
@@ -321,13 +323,6 @@ pub const STALLED_RETRY: Duration = Duration::from_millis(1);
 /// in bytes. A longer one fills most of what it lies in.
 pub const STALLED_COPY_BYTES_MAX: usize = 256 << 10;
 
-/// Bytes of batches that a cleaning looks at in one piece of work on the threads for long work; one
-/// longer batch is a piece of its own. Checks of produced batches wait behind at most one each.
-pub const CLEAN_PIECE_BYTES: usize = 256 << 10;
-
-/// Buffer of the segment that a cleaning writes, in bytes, outside the shard's pool.
-pub const CLEAN_BUFFER_BYTES: usize = 256 << 10;
-
 /// The most bytes that are copied while appends are paused at the end of a move to another log
 /// directory: about 10 ms on a disk that keeps up with its producers.
 pub const MOVE_PAUSE_BYTES: u64 = 4 << 20;
@@ -336,32 +331,8 @@ pub const MOVE_PAUSE_BYTES: u64 = 4 << 20;
 /// milliseconds, before that is removed.
 pub const MOVE_READERS_MS: u64 = 1_000;
 
-/// Pause of a cleaning that finds the shard's buffers short, in milliseconds.
-pub const CLEAN_MEMORY_PAUSE_MS: u64 = 50;
-
-/// Least memory of one shard for the keys of a cleaning, in bytes: some 40,000 keys.
-pub const CLEAN_KEYS_MIN_BYTES: u64 = 1 << 20;
-
-/// Least time that an active segment stands before `max.compaction.lag.ms` ends it, in milliseconds
-/// since it was begun or opened; a shorter lag is that time.
-pub const OVERDUE_SEGMENT_MS: i64 = 600_000;
-
-/// Most memory of one shard for the keys of a cleaning, in bytes: Kafka's bound for a thread.
-pub const CLEAN_KEYS_MAX_BYTES: u64 = 2 << 30;
-
-/// How long a log is let be whose cleaning has found no room, in milliseconds.
-pub const CLEAN_FULL_PAUSE_MS: u64 = 300_000;
-
-/// Least pause between two looks for a log to be cleaned, in milliseconds.
-pub const CLEAN_BACKOFF_MIN_MS: u64 = 10;
-
-/// Longest time for which a changed pause between two looks for a log to be cleaned is not seen.
-pub const CLEAN_BACKOFF_PIECE: Duration = Duration::from_secs(15);
-
 // One log alone never has the others forget anybody.
 const _: () = assert!(PRODUCERS_PER_LOG * 2 <= PRODUCERS_PER_VOLUME);
-// What a cleaning writes is written directly.
-const _: () = assert!(CLEAN_BUFFER_BYTES.is_multiple_of(DIRECT_ALIGNMENT_BYTES));
 // A chunk comes from the pool, and zeroing steps and writes are direct.
 const _: () = assert!(TAIL_CHUNK_MAX_BYTES == BUFFER_CLASS_BYTES[3]);
 const _: () = assert!(PREALLOCATE_STEP_MIN_BYTES.is_multiple_of(DIRECT_ALIGNMENT_BYTES as u64));

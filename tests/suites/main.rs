@@ -28,6 +28,7 @@ mod cluster_shapes;
 mod cluster_start;
 mod cluster_upgrade;
 mod compaction;
+mod compaction_memory;
 mod controller_listener;
 mod cpu_placement;
 mod daemon;

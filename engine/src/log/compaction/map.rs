@@ -11,7 +11,8 @@ use crate::{log::format::in_memory, types::Offset};
 /// Bytes of an entry: the hash, and the offset plus one; 0 there is a free place.
 const SLOT_BYTES: u64 = 24;
 
-/// The last offset of each key of a part of a log.
+/// The last offset of each key of a part of a log. The default value is only a placeholder.
+#[derive(Default)]
 pub(super) struct OffsetMap {
     slots: Vec<[u64; 3]>,
     len: usize,

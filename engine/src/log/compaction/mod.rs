@@ -9,7 +9,7 @@
 //! and the batches in the producer state are kept, at least as headers. Open transactions are left
 //! alone, and a marker outlives the batches of its transaction.
 //!
-//! A pass holds the offset map, one piece of input, one buffer and one segment's indexes in memory.
+//! A pass holds the offset map, three pieces, one buffer and one segment's indexes in memory.
 
 mod map;
 mod output;

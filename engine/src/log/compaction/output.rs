@@ -98,7 +98,7 @@ impl<E: Env> Output<E> {
             let range = self.buffer.io_range(0..length.next_multiple_of(DIRECT_ALIGNMENT_BYTES));
             self.file.write_at(&[range], self.at).await?;
             self.at += length as u64;
-            self.buffer = TailBuf::unpooled(CLEAN_BUFFER_BYTES);
+            self.buffer.clear();
         }
         Ok(())
     }

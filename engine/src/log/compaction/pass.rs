@@ -7,6 +7,8 @@
 
 use std::{rc::Rc, sync::Arc, time::Duration};
 
+use futures_util::future::join;
+
 use super::{
     CleanerLimits, Halt,
     map::OffsetMap,
@@ -19,7 +21,7 @@ use super::{
 };
 use crate::{
     io::{Env, rates::Traffic},
-    limits::CLEAN_TRANSACTIONS_MAX,
+    limits::{CLEAN_FREE_ON_SHARD_BYTES, CLEAN_TRANSACTIONS_MAX},
     log::{
         format::cleaner_offset,
         pacing::throttler::Throttler,
@@ -46,16 +48,19 @@ pub(super) async fn run<E: Env>(
         return Ok(false);
     }
     let log_end = shared.state.borrow().offsets.log_end();
-    let rules = pass.learn(&range, limits).await?;
-    let end = rules.end;
-    assert!((range.first_dirty..=range.end).contains(&end), "what was learned is in reach");
-    if end == range.first_dirty {
+    let mut scan = KeyScan::new(&shared.env, &range, limits).await;
+    let learned = pass.learn(&mut scan, &range).await;
+    let end = scan.end;
+    if learned.is_err() || end == range.first_dirty {
+        shared.env.run_long(move || drop(scan)).await;
+        learned?;
         shared.state.borrow_mut().tasks.cleaner.block(range, log_end);
         return Ok(false);
     }
-    let rules = Arc::new(rules);
+    assert!((range.first_dirty..=range.end).contains(&end), "what was learned is in reach");
+    let rules = Arc::new(pass.rules(scan).await);
     let cleaned = pass.clean_before(end, &rules).await;
-    // The kernel takes milliseconds to have so much memory back.
+    // Freeing the map takes milliseconds.
     shared.env.run_long(move || drop(rules)).await;
     cleaned?;
     shared.check_may_compact()?;
@@ -75,6 +80,13 @@ async fn allow_gaps<E: Env>(shared: &Rc<Shared<E>>, end: Offset) -> Result<(), H
     checkpoint::write_both(shared).await.map_err(Halt::of_write)
 }
 
+/// Drops a filtered piece, on the compute pool if it has a very large batch.
+async fn free<E: Env>(env: &E, cleaned: Cleaned) {
+    if cleaned.bytes.len() > CLEAN_FREE_ON_SHARD_BYTES {
+        env.run_long(move || drop(cleaned)).await;
+    }
+}
+
 struct Pass<'a, E: Env> {
     shared: &'a Rc<Shared<E>>,
     throttler: Throttler,
@@ -82,6 +94,7 @@ struct Pass<'a, E: Env> {
 }
 
 /// What has been learned of the records before `end`.
+#[derive(Default)]
 struct KeyScan {
     map: OffsetMap,
     outcomes: Outcomes,
@@ -89,53 +102,49 @@ struct KeyScan {
     stop: Option<Stop>,
 }
 
-impl<E: Env> Pass<'_, E> {
-    /// Learns the keys of what is dirty, as many as there is memory for.
-    async fn learn(
-        &mut self,
-        range: &CleanableRange,
-        limits: &CleanerLimits,
-    ) -> Result<Rules, Halt> {
-        let env = &self.shared.env;
+impl KeyScan {
+    /// An empty scan. The allocator may have to clear the map, so the compute pool creates it.
+    async fn new<E: Env>(env: &E, range: &CleanableRange, limits: &CleanerLimits) -> Self {
         let records = range.end.distance_from(range.first_dirty);
-        let records = u64::try_from(records).expect("what is dirty ends behind its begin");
-        let secret = [env.next_u64(), env.next_u64()];
-        let map = OffsetMap::new(records, limits.keys_bytes, limits.load_factor, secret);
-        let mut scan =
-            KeyScan { map, outcomes: Outcomes::default(), end: range.first_dirty, stop: None };
-        scan = self.learn_on(scan, range).await?;
+        let records = u64::try_from(records).expect("the dirty range is not negative");
+        let (limits, secret) = (*limits, [env.next_u64(), env.next_u64()]);
+        let create = move || OffsetMap::new(records, limits.keys_bytes, limits.load_factor, secret);
+        Self { map: env.run_long(create).await, end: range.first_dirty, ..Self::default() }
+    }
+}
+
+impl<E: Env> Pass<'_, E> {
+    /// Adds the keys of the dirty records to `scan`, until its map is full.
+    async fn learn(&mut self, scan: &mut KeyScan, range: &CleanableRange) -> Result<(), Halt> {
+        self.learn_on(scan, range).await?;
         // Most logs have no transaction, and are not read for their markers.
         if scan.stop == Some(Stop::Undecided) {
             scan.outcomes = self.scan_transactions(scan.end, range).await?;
-            scan = self.learn_on(scan, range).await?;
+            self.learn_on(scan, range).await?;
         }
-        self.rules(scan).await
+        Ok(())
     }
 
-    async fn learn_on(
-        &mut self,
-        mut scan: KeyScan,
-        range: &CleanableRange,
-    ) -> Result<KeyScan, Halt> {
+    async fn learn_on(&mut self, scan: &mut KeyScan, range: &CleanableRange) -> Result<(), Halt> {
         for input in self.segments_from(scan.end, range) {
             let mut source = Source::open(self.shared, input).await?;
             while let Some(piece) = source.next().await? {
-                let bytes = piece.len();
-                let work = move || {
+                let (bytes, mut taken) = (piece.len(), std::mem::take(scan));
+                let work = self.shared.env.run_long(move || {
                     let Learned { end, stop } =
-                        piece::learn(&mut scan.map, &scan.outcomes, &piece, scan.end)?;
-                    assert!(end >= scan.end, "learning goes on where it ended");
-                    Ok(KeyScan { end, stop, ..scan })
-                };
-                scan = self.shared.env.run_long(work).await.map_err(Halt::Unreadable)?;
+                        piece::learn(&mut taken.map, &taken.outcomes, &piece, taken.end)?;
+                    assert!(end >= taken.end, "learning goes on where it ended");
+                    Ok(KeyScan { end, stop, ..taken })
+                });
+                *scan = source.read_during(work).await.map_err(Halt::Unreadable)?;
                 if scan.stop.is_some() {
-                    return Ok(scan);
+                    return Ok(());
                 }
                 self.throttle(bytes).await?;
             }
             scan.end = scan.end.max(input.end);
         }
-        Ok(scan)
+        Ok(())
     }
 
     /// How the transactions from offset `from` on end, as far as they do within reach.
@@ -152,7 +161,8 @@ impl<E: Env> Pass<'_, E> {
                 let work = move || {
                     piece::scan_transactions(&mut outcomes, &piece, from).map(|()| outcomes)
                 };
-                outcomes = self.shared.env.run_long(work).await.map_err(Halt::Unreadable)?;
+                let work = self.shared.env.run_long(work);
+                outcomes = source.read_during(work).await.map_err(Halt::Unreadable)?;
                 self.throttle(bytes).await?;
             }
         }
@@ -164,21 +174,21 @@ impl<E: Env> Pass<'_, E> {
         inputs.filter(|input| input.end > from).collect()
     }
 
-    async fn rules(&self, scan: KeyScan) -> Result<Rules, Halt> {
+    async fn rules(&self, scan: KeyScan) -> Rules {
         let KeyScan { map, outcomes, end, .. } = scan;
         let (producers, delete_retention_ms) = {
             let state = self.shared.state.borrow();
             (state.producers.clone(), state.settings.delete_retention_ms)
         };
         let named = self.shared.env.run_long(move || producers.named_before(end)).await;
-        Ok(Rules {
+        Rules {
             map,
             outcomes,
             end,
             now_ms: self.shared.volume.guarded_wall_ms(),
             delete_retention_ms,
             named,
-        })
+        }
     }
 
     /// Cleans all segments that begin before `end`.
@@ -220,9 +230,13 @@ impl<E: Env> Pass<'_, E> {
     async fn changes(&mut self, input: InputSegment, rules: &Arc<Rules>) -> Result<bool, Halt> {
         let before = self.unmarked.clone();
         let mut source = Source::open(self.shared, input).await?;
-        while let Some(piece) = source.next().await? {
-            let cleaned = self.clean_piece(piece, rules, input.end).await?;
-            if cleaned.changed {
+        while source.end() < rules.end
+            && let Some(piece) = source.next().await?
+        {
+            let cleaned = source.read_during(self.clean_piece(piece, rules, input.end)).await?;
+            let changed = cleaned.changed;
+            free(&self.shared.env, cleaned).await;
+            if changed {
                 // It is read again from its start.
                 self.unmarked = before;
                 return Ok(true);
@@ -231,7 +245,8 @@ impl<E: Env> Pass<'_, E> {
         Ok(false)
     }
 
-    /// Writes what is left of a group's batches.
+    /// Writes what is left of a group's batches. While one piece is filtered, the next one is read
+    /// and the previous one is written.
     async fn write_group(
         &mut self,
         group: &[InputSegment],
@@ -239,14 +254,19 @@ impl<E: Env> Pass<'_, E> {
     ) -> Result<Output<E>, Halt> {
         let end = group.last().expect("a group has a segment").end;
         let mut output = Output::create(self.shared, group[0].base).await?;
+        let mut unwritten = Cleaned::default();
         for input in group {
             let mut source = Source::open(self.shared, *input).await?;
             while let Some(piece) = source.next().await? {
-                let cleaned = self.clean_piece(piece, rules, end).await?;
-                output.write(&cleaned).await?;
-                self.throttle(cleaned.bytes.len()).await?;
+                let work = join(output.write(&unwritten), self.clean_piece(piece, rules, end));
+                let (written, cleaned) = source.read_during(work).await;
+                written?;
+                free(&self.shared.env, std::mem::replace(&mut unwritten, cleaned?)).await;
+                self.throttle(unwritten.bytes.len()).await?;
             }
         }
+        output.write(&unwritten).await?;
+        free(&self.shared.env, unwritten).await;
         Ok(output)
     }
 

@@ -152,7 +152,7 @@ pub(super) fn clean(
     piece: &[u8],
     last: Offset,
 ) -> Result<Cleaned, Refused> {
-    let mut cleaned = Cleaned::default();
+    let mut cleaned = Cleaned { bytes: Vec::with_capacity(piece.len()), ..Cleaned::default() };
     let mut rest = piece;
     while let Some((header, batch)) = next_batch(&mut rest)? {
         if header.base_offset >= rules.end || is_needed_control(unmarked, &header, batch)? {

@@ -104,22 +104,31 @@ pub(super) fn is_active_overdue<E: Env>(state: &State<E>, now_ms: i64) -> bool {
 pub(super) fn groups<E: Env>(state: &State<E>, until: Offset) -> Vec<Vec<InputSegment>> {
     let settings = &*state.settings;
     let mut groups: Vec<Vec<InputSegment>> = Vec::new();
+    // The sum of the last group's segments.
+    let mut total: Option<InputSegment> = None;
     for segment in state.segments.iter().take_while(|segment| segment.base < until) {
         let input = InputSegment::of::<FileOf<E>>(segment);
+        let merged = total.and_then(|total| merge(total, input, settings));
         match groups.last_mut() {
-            Some(group) if fits(group, input, settings) => group.push(input),
+            Some(group) if merged.is_some() => group.push(input),
             _ => groups.push(vec![input]),
         }
+        total = merged.or(Some(input));
     }
     groups
 }
 
-fn fits(group: &[InputSegment], input: InputSegment, settings: &Settings) -> bool {
-    let sum =
-        |bytes: fn(&InputSegment) -> u64| group.iter().map(bytes).sum::<u64>() + bytes(&input);
-    let span = input.end.distance_from(group[0].base);
-    sum(|input| input.size) <= settings.segment_bytes
-        && sum(|input| input.index_bytes) <= settings.segment_index_bytes
-        && sum(|input| input.time_index_bytes) <= settings.segment_index_bytes
-        && span <= i64::from(i32::MAX)
+/// The sum of two adjacent segments, if it fits into one.
+fn merge(first: InputSegment, second: InputSegment, settings: &Settings) -> Option<InputSegment> {
+    let sum = InputSegment {
+        end: second.end,
+        size: first.size + second.size,
+        index_bytes: first.index_bytes + second.index_bytes,
+        time_index_bytes: first.time_index_bytes + second.time_index_bytes,
+        ..first
+    };
+    let fits = sum.size <= settings.segment_bytes
+        && sum.index_bytes.max(sum.time_index_bytes) <= settings.segment_index_bytes
+        && sum.end.distance_from(sum.base) <= i64::from(i32::MAX);
+    fits.then_some(sum)
 }

@@ -1,14 +1,18 @@
 //! Reads a sealed segment for compaction, in pieces of whole batches. It waits while the shard is
 //! short of buffers.
+//!
+//! It holds at most one incomplete batch and two chunks of the file.
 
 use std::{io, rc::Rc, time::Duration};
+
+use futures_util::future::join;
 
 use super::{Halt, plan::InputSegment};
 use crate::{
     batch::Header,
     error::Error,
-    io::{Disk, DiskFile, Env, OpenMode},
-    limits::{CLEAN_MEMORY_PAUSE_MS, CLEAN_PIECE_BYTES, FRAME_CAP_BYTES, READ_CHUNK_BYTES},
+    io::{Disk, DiskFile, Env, OpenMode, buf::Slice},
+    limits::{CLEAN_MEMORY_PAUSE_MS, CLEAN_PIECE_BYTES, FRAME_CAP_BYTES},
     log::{
         format::{
             in_memory,
@@ -24,10 +28,13 @@ pub(super) struct Source<'a, E: Env> {
     shared: &'a Rc<Shared<E>>,
     input: InputSegment,
     file: FileOf<E>,
+    /// The file position after `rest`.
     at: u64,
-    /// Read and not given away yet.
+    /// The bytes that were read and are in no piece yet.
     rest: Vec<u8>,
-    /// Offset behind the batches given away.
+    /// The chunk at `at`, if it was read ahead.
+    ahead: Option<Result<Slice, Halt>>,
+    /// The offset after the last piece.
     end: Offset,
 }
 
@@ -40,14 +47,19 @@ impl<'a, E: Env> Source<'a, E> {
         if !input.is_current(&shared.state.borrow()) {
             return Err(Halt::Over);
         }
-        Ok(Self { shared, input, file, at: 0, rest: Vec::new(), end: input.base })
+        Ok(Self { shared, input, file, at: 0, rest: Vec::new(), ahead: None, end: input.base })
     }
 
-    /// The next whole batches, of about [`CLEAN_PIECE_BYTES`]; `None` at the end.
+    /// The batches that end in the next chunk in which any ends. `None` at the end of the segment.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<u8>>, Halt> {
-        let (mut whole, mut end) = self.whole_batches()?;
-        while whole < CLEAN_PIECE_BYTES && self.at < self.input.size {
-            self.load().await?;
+        let (mut whole, mut end) = (0, self.end);
+        while whole == 0 && self.at < self.input.size {
+            let chunk = match self.ahead.take() {
+                Some(chunk) => chunk?,
+                None => self.read_chunk().await?,
+            };
+            self.at += chunk.len() as u64;
+            self.rest.extend_from_slice(&chunk);
             (whole, end) = self.whole_batches()?;
         }
         let is_last = whole == self.rest.len() && self.at == self.input.size;
@@ -60,8 +72,21 @@ impl<'a, E: Env> Source<'a, E> {
         Ok((!piece.is_empty()).then_some(piece))
     }
 
-    /// Length of the whole batches at the front of what was read, as many as make a piece, and the
-    /// offset behind them.
+    /// Awaits `work`, and reads the next chunk meanwhile.
+    pub(super) async fn read_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let has_more = self.at < self.input.size;
+        let read = async { if has_more { Some(self.read_chunk().await) } else { None } };
+        let (chunk, done) = join(read, work).await;
+        self.ahead = chunk;
+        done
+    }
+
+    /// The offset after the last piece.
+    pub(super) fn end(&self) -> Offset {
+        self.end
+    }
+
+    /// The length of the whole batches in `rest`, and the offset after them.
     fn whole_batches(&self) -> Result<(usize, Offset), Halt> {
         let (mut whole, mut end) = (0, self.end);
         while let Some(header) = Header::from_prefix(&self.rest[whole..]) {
@@ -71,7 +96,7 @@ impl<'a, E: Env> Source<'a, E> {
                 return Err(self.refuse(&text));
             }
             let next = whole + header.size_bytes();
-            if next > self.rest.len() || (whole > 0 && next > CLEAN_PIECE_BYTES) {
+            if next > self.rest.len() {
                 break;
             }
             (whole, end) = (next, header.next_offset());
@@ -93,20 +118,16 @@ impl<'a, E: Env> Source<'a, E> {
         self.at - (self.rest.len() - at) as u64
     }
 
-    async fn load(&mut self) -> Result<(), Halt> {
+    async fn read_chunk(&self) -> Result<Slice, Halt> {
         let left = in_memory(self.input.size - self.at);
         loop {
             self.shared.check_may_compact()?;
-            if self.shared.pool.leaves_reserve(READ_CHUNK_BYTES) {
-                match self.file.read_at(self.at, left.min(READ_CHUNK_BYTES)).await {
+            if self.shared.pool.leaves_reserve(CLEAN_PIECE_BYTES) {
+                match self.file.read_at(self.at, left.min(CLEAN_PIECE_BYTES)).await {
                     Ok(bytes) if bytes.is_empty() => {
                         return Err(self.refuse("the file is truncated"));
                     }
-                    Ok(bytes) => {
-                        self.at += bytes.len() as u64;
-                        self.rest.extend_from_slice(&bytes);
-                        return Ok(());
-                    }
+                    Ok(bytes) => return Ok(bytes),
                     Err(error) if error.kind() == io::ErrorKind::OutOfMemory => {}
                     Err(error) => return Err(halt_of(self.shared, self.input, error)),
                 }
