@@ -184,6 +184,13 @@ pub const PRODUCER_BATCHES_KEPT: usize = 5;
 /// 2^31, so with more a future one could pass for an old one.
 pub(crate) const STORED_SEQUENCES_MAX: u32 = 1 << 30;
 
+/// The refused batches that a shard remembers, one for each producer and partition.
+pub(crate) const REFUSED_BATCHES_PER_SHARD: usize = 50_000;
+
+/// How long a refused batch holds back the later batches of its producer. That is twice as long as
+/// librdkafka retries by default.
+pub const REFUSED_BATCH_MEMORY_MS: u64 = 600_000;
+
 /// Deleted topics whose producers may continue their sequences in a new topic of the same name.
 pub(crate) const DELETED_TOPICS_REMEMBERED: usize = 10_000;
 

@@ -1,4 +1,5 @@
-//! The first batch of a partition, and retries that are older than the five remembered batches.
+//! The first batch of a partition or a producer, and retries that are older than the five
+//! remembered batches.
 
 use std::{fs, net::SocketAddr, thread, time::Duration};
 
@@ -179,4 +180,74 @@ fn the_batches_behind_a_refused_one_get_its_error_and_a_real_gap_is_still_report
     assert_eq!([2, 3, 4, 5].map(&mut send), [Err(NotEnoughReplicas); 4]);
     assert_eq!(send(6), Err(OutOfOrderSequenceNumber));
     assert_eq!([1, 2, 4].map(send), [Ok(1), Ok(2), Err(OutOfOrderSequenceNumber)]);
+}
+
+fn numbered(producer: i64, sequence: i32) -> Vec<u8> {
+    batch((producer, sequence), &[("k", "v")])
+}
+
+#[test]
+fn a_batch_does_not_overtake_an_invalid_one_of_an_unknown_producer() {
+    let (broker, mut link) = start();
+    link.produce(TOPIC, 0, b"first").expect("appended");
+    // Each request has a new connection, so they alternate between the shards.
+    let send = |batch: &[u8]| produce(broker.address(), TOPIC, ACKS_ALL, batch);
+    let mut corrupt = numbered(7, 0);
+    *corrupt.last_mut().expect("a record") ^= 1;
+    assert_eq!(send(&corrupt), Err(ErrorCode::CorruptMessage));
+    // The state of this producer has expired.
+    assert_eq!(
+        send(&batch((8, 40), &[("", &"x".repeat(2 << 20))])),
+        Err(ErrorCode::MessageTooLarge)
+    );
+    for (producer, first, offset) in [(7, 0, 1), (8, 40, 3)] {
+        let results = [1, 1, 0, 1].map(|step| send(&numbered(producer, first + step)));
+        let gap = Err(OutOfOrderSequenceNumber);
+        assert_eq!(results, [gap, gap, Ok(offset), Ok(offset + 1)]);
+    }
+}
+
+#[test]
+fn a_batch_does_not_overtake_one_that_came_before_its_topic() {
+    let (broker, mut admin) = start();
+    let mut link = Connection::open(broker.address()).expect("a connection");
+    let mut send = |sequence| produce_on(&mut link, "late", ACKS_ALL, &numbered(7, sequence));
+    assert_eq!(send(0), Err(ErrorCode::UnknownTopicOrPartition));
+    admin.create_topic("late", 1).and_then(|()| admin.produce("late", 0, b"v")).expect("appended");
+    assert_eq!([1, 0, 1].map(send), [Err(OutOfOrderSequenceNumber), Ok(1), Ok(2)]);
+}
+
+#[test]
+fn a_first_batch_that_met_too_few_replicas_is_not_overtaken() {
+    let mut cluster = Cluster::start_steady(&[]);
+    cluster.create_topic(TOPIC, &[&[1, 2]], &[("min.insync.replicas", "2")]);
+    cluster.append(TOPIC, &[("", "first")]);
+    let (producer, leader) = (cluster.producer_id(), cluster.node(1).address());
+    cluster.node(2).kill();
+    cluster.wait_for_isr(TOPIC, &[1]);
+    let mut link = Connection::open(leader).expect("a connection");
+    let mut send = |batch: Vec<u8>| produce_on(&mut link, TOPIC, ACKS_ALL, &batch).map(drop);
+    eventually("it refuses", || (send(numbered(-1, -1)) == Err(NotEnoughReplicas)).then_some(()));
+    assert_eq!(send(numbered(producer, 0)), Err(NotEnoughReplicas));
+    cluster.node(2).start();
+    cluster.append(TOPIC, &[("", "second")]);
+    assert_eq!(send(numbered(producer, 1)), Err(NotEnoughReplicas));
+    eventually("the retry is stored", || send(numbered(producer, 0)).ok());
+    assert_eq!(send(numbered(producer, 1)), Ok(()));
+}
+
+#[test]
+fn a_new_leader_makes_an_unknown_producer_retry_from_its_oldest_batch() {
+    let mut cluster = Cluster::start_steady(&[]);
+    cluster.create_topic(TOPIC, &[&[1, 2]], &[("min.insync.replicas", "1")]);
+    cluster.append(TOPIC, &[("", "first")]);
+    let (new, expired) = (cluster.producer_id(), cluster.producer_id());
+    // The first batch of the new producer is lost with this leader.
+    cluster.node(1).kill();
+    cluster.append(TOPIC, &[("", "second")]);
+    let mut link = Connection::open(cluster.node(2).address()).expect("a connection");
+    let mut send = |id, sequence| produce_on(&mut link, TOPIC, ACKS_ALL, &numbered(id, sequence));
+    let retry = Err(NotEnoughReplicas);
+    assert_eq!([1, 2, 0, 1, 2].map(|it| send(new, it)), [retry, retry, Ok(2), Ok(3), Ok(4)]);
+    assert_eq!([40, 41, 40, 41].map(|it| send(expired, it)), [retry, retry, Ok(5), Ok(6)]);
 }

@@ -43,9 +43,6 @@ pub const MARKERS_AT_ONCE: usize = 256;
 /// detect delayed markers and verifications of older ones.
 pub const TRANSACTION_MEMORY_MS: u64 = 600_000;
 
-/// Transactional producers of one partition above which the leader keeps nothing of a refused one.
-pub const REFUSED_PRODUCERS_KEPT: usize = 1_000;
-
 /// The failed attempts to write a marker after which the coordinator logs a warning.
 pub const MARKER_WARNING_ATTEMPTS: u64 = 100;
 

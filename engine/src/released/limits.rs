@@ -147,3 +147,7 @@ pub const PREPARE_FIRST_STEP_BYTES: u64 = limits::PREALLOCATE_FIRST_STEP_BYTES;
 /// The former name of [`limits::PREALLOCATE_STEP_FLUSHES`].
 #[deprecated(note = "renamed to `PREALLOCATE_STEP_FLUSHES`")]
 pub const PREPARE_STEP_FLUSHES: u64 = limits::PREALLOCATE_STEP_FLUSHES;
+
+/// Unused: a shard remembers the refused batches of all its partitions together.
+#[deprecated(note = "no code uses this limit")]
+pub const REFUSED_PRODUCERS_KEPT: usize = 1_000;

@@ -1,7 +1,7 @@
 //! Produce: appends a validated batch on the shard that owns its partition, and returns the result.
 
 use crate::{
-    batch::Accepted,
+    batch::{self, Accepted},
     io::Env,
     log::Appended,
     shard::{
@@ -13,6 +13,7 @@ use crate::{
             postbox::Waiter,
         },
         partition::reply::ProduceReply,
+        requests::Request,
         sync::join::Slot,
         values::produce::{ClaimedBatch, Produced},
     },
@@ -34,11 +35,7 @@ impl<E: Env> Shard<E> {
     ) {
         let owner = self.owner(partition);
         if owner == self.id() {
-            match self.find(partition) {
-                Some(found) => found.produce(batch, acks, now_ms, ProduceReply::Local(slot)),
-                None => slot.fulfil(Err(self.absence(partition))),
-            }
-            return;
+            return self.take_batch(partition, batch, acks, now_ms, ProduceReply::Local(slot));
         }
         let message = |token| {
             let (partition, header) = (key_of(partition), batch.header.encode());
@@ -65,14 +62,50 @@ impl<E: Env> Shard<E> {
         assert!(batch.header.is_transactional(), "only a transactional batch has a claim");
         match self.find(partition) {
             Some(found) => found.produce_claimed(batch, claim, acks, now_ms, reply),
-            None => reply.send(self.postbox(), Err(self.absence(partition))),
+            None => self.refuse_absent(partition, &batch, reply),
         }
+    }
+
+    pub(in crate::shard) fn take_batch(
+        &self,
+        partition: TopicPartition,
+        batch: Accepted,
+        acks: i8,
+        now_ms: i64,
+        reply: ProduceReply,
+    ) {
+        match self.find(partition) {
+            Some(found) => found.produce(batch, acks, now_ms, reply),
+            None => self.refuse_absent(partition, &batch, reply),
+        }
+    }
+
+    fn refuse_absent(&self, partition: TopicPartition, batch: &Accepted, reply: ProduceReply) {
+        self.inner.partitions.note_refused(partition, &batch.header);
+        reply.send(self.postbox(), Err(self.absence(partition)));
+    }
+
+    /// Tells the owner of `partition` about a batch that the caller has refused, so that no later
+    /// batch of its producer overtakes it.
+    pub async fn note_refused(&self, partition: TopicPartition, header: batch::Header) {
+        self.ask(self.owner(partition), NoteRefused(partition, header)).await;
     }
 
     pub(in crate::shard) fn produced(&self, token: u64, result: ProducedCode) {
         if let Some(Waiter::Produce(slot)) = self.postbox().take_waiter(token) {
             slot.fulfil(produced_of(result));
         }
+    }
+}
+
+struct NoteRefused(TopicPartition, batch::Header);
+
+impl<E: Env> Request<E> for NoteRefused {
+    type Response = ();
+
+    fn serve(self, shard: Shard<E>) -> impl Future<Output = ()> + 'static {
+        shard.inner.partitions.note_refused(self.0, &self.1);
+        std::future::ready(())
     }
 }
 

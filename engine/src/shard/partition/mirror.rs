@@ -2,12 +2,11 @@
 //!
 //! Each check reads the shard's image at the moment of the append, because a batch may wait first.
 
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
+use std::{cell::RefCell, rc::Rc};
 
 use crate::{
     batch::Header,
     io::Env,
-    limits::REFUSED_PRODUCERS_KEPT,
     log::Log,
     planted::{AnyBug, is_planted},
     shard::{
@@ -15,7 +14,7 @@ use crate::{
         failure::Failure,
         values::mirror::{MirrorAppend, MirrorSample},
     },
-    types::{LeaderEpoch, MirrorEnd, MirrorState, Offset, ProducerId, TopicPartition},
+    types::{LeaderEpoch, MirrorEnd, MirrorState, Offset, TopicPartition},
 };
 
 /// Decides who may write to a partition that has a mirror, and tracks that mirror's progress.
@@ -25,16 +24,10 @@ pub(in crate::shard) struct Mirroring<E: Env> {
     leadership: RefCell<Leadership>,
 }
 
-/// What one leader remembers about its mirror and about the producers that wait for the cut-over.
+/// What one leader remembers about its mirror.
 #[derive(Default)]
 struct Leadership {
     progress: Option<Progress>,
-    /// The epoch and the lowest refused sequence number of each producer. The log takes any number
-    /// from a new producer, so a later batch that is in flight at the cut-over could overtake it.
-    refused: BTreeMap<ProducerId, (i16, i32)>,
-    /// The highest ID that was evicted from `refused`. A producer up to it must start at sequence
-    /// number 0, unless the log knows it.
-    evicted: Option<ProducerId>,
 }
 
 #[derive(Clone, Copy)]
@@ -58,26 +51,6 @@ impl Leadership {
             pending: None,
         })
     }
-
-    fn note_refused(&mut self, header: &Header) {
-        if header.is_idempotent() && !self.overtakes_refused(header) {
-            self.refused.insert(header.producer_id, (header.producer_epoch, header.base_sequence));
-            if self.refused.len() > REFUSED_PRODUCERS_KEPT {
-                // The lowest ID was given out first.
-                self.evicted = self.evicted.max(self.refused.pop_first().map(|it| it.0));
-            }
-        }
-    }
-
-    /// Whether an earlier batch of the producer was refused, or may have been.
-    fn overtakes_refused(&self, header: &Header) -> bool {
-        if Some(header.producer_id) <= self.evicted {
-            return header.base_sequence > 0;
-        }
-        self.refused.get(&header.producer_id).is_some_and(|&(epoch, first)| {
-            header.producer_epoch == epoch && header.base_sequence > first
-        })
-    }
 }
 
 impl<E: Env> Mirroring<E> {
@@ -85,7 +58,7 @@ impl<E: Env> Mirroring<E> {
         Self { id, context, leadership: RefCell::default() }
     }
 
-    /// Forgets the mirror's progress and the refused producers.
+    /// Forgets the mirror's progress.
     pub(super) fn end_leadership(&self) {
         self.leadership.take();
     }
@@ -128,19 +101,8 @@ impl<E: Env> Mirroring<E> {
                 !is_planted(AnyBug::ProduceToMirror) || self.has_open_copied_transaction(log)
             }
         };
-        let mut leadership = self.leadership.borrow_mut();
-        if is_closed {
-            leadership.note_refused(header);
-            // All clients retry this error, and know that the batch was not stored.
-            return Some(Failure::NotEnoughReplicas);
-        }
-        (leadership.overtakes_refused(header) && log.producer(header.producer_id).is_none())
-            .then_some(Failure::OutOfOrderSequence)
-    }
-
-    /// Called after the append of a producer's batch. From now on, the log checks its order.
-    pub(super) fn forget_refused(&self, producer: ProducerId) {
-        self.leadership.borrow_mut().refused.remove(&producer);
+        // All clients retry this error, and know that the batch was not stored.
+        is_closed.then_some(Failure::NotEnoughReplicas)
     }
 
     fn has_open_copied_transaction(&self, log: &Log<E>) -> bool {

@@ -11,6 +11,7 @@ pub(super) mod listeners;
 mod mirror;
 pub(super) mod offline;
 pub(super) mod reads;
+mod refused;
 pub(super) mod remote;
 pub(super) mod reply;
 pub(super) mod role;
@@ -269,11 +270,7 @@ impl<E: Env> Partition<E> {
     /// Appends or refuses a batch. Returns the batch if the log cannot take it yet.
     fn append(&self, wanted: Wanted) -> Option<Wanted> {
         if let Some(failure) = self.refusal(wanted.acks) {
-            if failure == Failure::NotEnoughReplicas && wanted.purpose.is_none() {
-                // A closed mirror notes the batch, so that no later one can overtake it.
-                self.mirroring.refuses_producer(&wanted.batch.header, &self.log.borrow());
-            }
-            self.answer(wanted.reply, Err(failure));
+            self.refuse(wanted, failure);
             return None;
         }
         if self.append_pause.is_on() {
@@ -287,7 +284,7 @@ impl<E: Env> Partition<E> {
             }
         };
         if let Some(failure) = refusal {
-            self.answer(wanted.reply, Err(failure));
+            self.refuse(wanted, failure);
             return None;
         }
         if wanted.batch.header.is_transactional() {
@@ -297,10 +294,14 @@ impl<E: Env> Partition<E> {
     }
 
     fn append_to_log(&self, wanted: Wanted) -> Option<Wanted> {
+        if let Some(failure) = self.overtakes(&wanted.batch.header) {
+            self.refuse(wanted, failure);
+            return None;
+        }
         self.context().pool().grow_for_batch(wanted.batch.header.size_bytes());
         let result = self.append_in_sequence(&wanted.batch, wanted.now_ms);
         if result.is_ok() {
-            self.mirroring.forget_refused(wanted.batch.header.producer_id);
+            self.table.forget_refused(self.id, wanted.batch.header.producer_id);
         }
         self.conclude(wanted, result)
     }
@@ -311,7 +312,7 @@ impl<E: Env> Partition<E> {
         let header = match self.mirroring.admit(sent, first_epoch, self.led_epoch(), log_end) {
             Ok(header) => header,
             Err(failure) => {
-                self.answer(wanted.reply, Err(failure));
+                self.refuse(wanted, failure);
                 return None;
             }
         };
@@ -326,7 +327,7 @@ impl<E: Env> Partition<E> {
         match result {
             Ok(appended) => self.appended(appended, wanted.acks, wanted.reply),
             Err(error) => match Failure::of_append(&error) {
-                Some(failure) => self.answer(wanted.reply, Err(failure)),
+                Some(failure) => self.refuse(wanted, failure),
                 None => return Some(wanted),
             },
         }
@@ -341,7 +342,7 @@ impl<E: Env> Partition<E> {
                 self.stalled.borrow_mut().push_back((wanted, reserved));
                 self.table.stalls().retry_later(self.id);
             }
-            None => self.answer(wanted.reply, Err(Failure::Full)),
+            None => self.refuse(wanted, Failure::Full),
         }
     }
 
@@ -361,6 +362,14 @@ impl<E: Env> Partition<E> {
         // A duplicate of a batch in flight ends before the batches that were appended since.
         let at = unanswered.partition_point(|(other, _, _)| *other <= end);
         unanswered.insert(at, (end, appended, reply));
+    }
+
+    /// Responds to a batch that was not appended.
+    fn refuse(&self, wanted: Wanted, failure: Failure) {
+        if !matches!(wanted.purpose.as_deref(), Some(Purpose::Mirrored(_))) {
+            self.table.note_refused(self.id, &wanted.batch.header);
+        }
+        self.answer(wanted.reply, Err(failure));
     }
 
     fn answer(&self, reply: ProduceReply, produced: Produced) {
@@ -427,7 +436,7 @@ impl<E: Env> Partition<E> {
             self.answer(reply, Err(after_append));
         }
         for (wanted, _) in stalled {
-            self.answer(wanted.reply, Err(failure));
+            self.refuse(wanted, failure);
         }
     }
 

@@ -1,20 +1,20 @@
-//! A leader's two additions to the log's check of sequence numbers.
+//! A leader's additions to the log's check of sequence numbers.
 //!
-//! The first batch of a partition must have sequence 0 (KAFKA-15591). A producer's first request
-//! can fail because the partition is not open yet. If its second one were stored, every retry of
-//! the first would be out of order.
+//! The first batch of a partition must have sequence 0 (KAFKA-15591), and the first batch of a
+//! producer must not overtake one that was refused.
 //!
 //! A retry that is older than the five remembered batches counts as a duplicate if the log is known
 //! to have stored all its sequence numbers.
 
 use std::{cell::RefCell, collections::VecDeque, sync::Arc};
 
-use super::Partition;
+use super::{Partition, refused::Place};
 use crate::{
     batch::{Accepted, Header},
     io::Env,
     limits::DELETED_TOPICS_REMEMBERED,
     log::{AppendError, Appended},
+    shard::failure::Failure,
     types::{Offset, ProducerId},
 };
 
@@ -53,9 +53,6 @@ impl<E: Env> Partition<E> {
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
         let log = self.log();
-        if self.overtakes_first_batch(&batch.header) {
-            return Err(AppendError::OutOfOrderSequence { expected: 0 });
-        }
         let result = log.append(batch, self.epoch(), now_ms);
         if let Err(AppendError::OutOfOrderSequence { .. }) = result
             && let Some(end) = log.stored_before(&batch.header)
@@ -73,19 +70,34 @@ impl<E: Env> Partition<E> {
         result
     }
 
+    /// The error for a batch whose producer the log does not know, if an earlier one may be
+    /// missing. A failed log gives its own error.
+    pub(super) fn overtakes(&self, header: &Header) -> Option<Failure> {
+        let log = self.log.borrow();
+        let continues = header.is_idempotent() && header.base_sequence > 0;
+        if !continues || log.producer(header.producer_id).is_some() || log.failure().is_some() {
+            return None;
+        }
+        match self.table.place_of(self.id, header) {
+            _ if self.overtakes_first_batch(header) => Some(Failure::OutOfOrderSequence),
+            Place::BehindRefused => Some(Failure::OutOfOrderSequence),
+            // All clients retry this error, and know that the batch was not stored.
+            Place::Unknown => Some(Failure::NotEnoughReplicas),
+            Place::First => None,
+        }
+    }
+
     /// A log that never had a record cannot have forgotten a producer, so an earlier batch of this
-    /// producer is missing. A failed log gives its own error.
+    /// producer is missing.
     ///
     /// An unclean election or a power cut can also leave a log empty. Its producers must go on.
     fn overtakes_first_batch(&self, header: &Header) -> bool {
-        let continues = header.is_idempotent() && header.base_sequence > 0;
-        if !continues || self.log().offsets().log_end() > Offset(0) {
+        if self.log().offsets().log_end() > Offset(0) {
             return false;
         }
         let (image, producer) = (self.context().image(), header.producer_id);
         let Some(topic) = image.topic_by_id(self.id.topic) else { return false };
-        self.log().failure().is_none()
-            && topic.partition(self.id.partition).is_some_and(|it| it.unclean_epoch.is_none())
+        topic.partition(self.id.partition).is_some_and(|it| it.unclean_epoch.is_none())
             && !self.context().at_start().may_have_written(producer.0, self.id)
             && !self.table.deleted_topics().may_have_written(producer, &topic.name)
     }

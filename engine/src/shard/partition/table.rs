@@ -7,6 +7,7 @@ use std::{
 
 use super::{
     Partition,
+    refused::{Moment, Place, RefusedBatches},
     remote::{
         Replica,
         shared::{Readers, RemoteShared},
@@ -16,9 +17,10 @@ use super::{
     watches::Watches,
 };
 use crate::{
+    batch::Header,
     io::Env,
     shard::context::Context,
-    types::{IdMap, TopicPartition},
+    types::{IdMap, LeaderEpoch, ProducerId, TopicPartition},
 };
 
 /// The partition table. It is also each partition's handle to its shard.
@@ -32,6 +34,7 @@ pub(in crate::shard) struct Table<E: Env> {
     watches: Watches,
     stalls: Stalls,
     deleted_topics: DeletedTopics,
+    refused: RefusedBatches,
     remote: Rc<RemoteShared<E>>,
 }
 
@@ -50,6 +53,7 @@ impl<E: Env> Table<E> {
                 watches,
                 stalls,
                 deleted_topics,
+                refused: RefusedBatches::default(),
                 remote,
             }
         })
@@ -69,6 +73,29 @@ impl<E: Env> Table<E> {
 
     pub(in crate::shard) fn deleted_topics(&self) -> &DeletedTopics {
         &self.deleted_topics
+    }
+
+    /// Remembers that a batch was not stored, so that no later one of its producer overtakes it.
+    pub(in crate::shard) fn note_refused(&self, id: TopicPartition, header: &Header) {
+        self.refused.note(id, header, self.moment(id));
+    }
+
+    /// See [`RefusedBatches::forget`].
+    pub(super) fn forget_refused(&self, id: TopicPartition, producer: ProducerId) {
+        self.refused.forget(id, producer);
+    }
+
+    /// See [`RefusedBatches::place`].
+    pub(super) fn place_of(&self, id: TopicPartition, header: &Header) -> Place {
+        self.refused.place(id, header, self.moment(id))
+    }
+
+    fn moment(&self, id: TopicPartition) -> Moment {
+        let replica = self.find(id).filter(|it| it.is_replicated());
+        Moment {
+            time_ms: self.context.env().monotonic_ns() / 1_000_000,
+            leader_epoch: replica.and_then(|it| it.led_epoch()).unwrap_or(LeaderEpoch(0)),
+        }
     }
 
     pub(in crate::shard) fn remote(&self) -> &Rc<RemoteShared<E>> {

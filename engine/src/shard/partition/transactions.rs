@@ -10,7 +10,7 @@ use super::{Partition, ProduceReply, Wanted, stalled, stalled::Reserved};
 use crate::{
     batch::{Accepted, EndMarker, Header},
     io::Env,
-    limits::{REFUSED_PRODUCERS_KEPT, TRANSACTION_MEMORY_MS},
+    limits::TRANSACTION_MEMORY_MS,
     planted::{AnyBug, is_planted},
     shard::{
         failure::Failure,
@@ -35,8 +35,6 @@ struct TransactionalProducer {
     min_number: i64,
     /// The newest permit, with the producer epoch that it is for.
     permit: Option<(i16, Permit)>,
-    /// The lowest sequence number that has waited for a permit, with its producer epoch.
-    first_sequence: Option<(i16, i32)>,
     /// The batches that wait for the coordinator, in order.
     waiting: VecDeque<(Wanted, Reserved)>,
     used_ms: u64,
@@ -65,11 +63,10 @@ impl TransactionalProducers {
     }
 
     /// Drops the entry of a producer whose batches were refused, so that invented producer IDs take
-    /// no memory. If the producer `retries`, its first sequence number is kept while there is room.
-    fn forget_refused(&mut self, id: ProducerId, retries: bool) {
+    /// no memory.
+    fn forget_refused(&mut self, id: ProducerId) {
         let is_unused = |it: &TransactionalProducer| it.min_number == 0 && it.waiting.is_empty();
-        let is_kept = retries && self.all.len() <= REFUSED_PRODUCERS_KEPT;
-        if !is_kept && self.all.get(&id).is_some_and(is_unused) {
+        if self.all.get(&id).is_some_and(is_unused) {
             self.all.remove(&id);
         }
     }
@@ -204,19 +201,15 @@ impl<E: Env> Partition<E> {
             (Ok(true), _) => return self.append_to_log(wanted),
             (Ok(false), _) => Failure::Transactional,
         };
-        self.answer(wanted.reply, Err(failure));
+        self.refuse(wanted, failure);
         None
     }
 
-    /// Whether a producer that the log does not know has sent an earlier batch, which must be
-    /// appended first. The log would take any sequence number from such a producer.
+    /// In the second protocol, every transaction begins at sequence 0. The log would take any
+    /// sequence number from a producer that it does not know.
     fn skips_first_batch(&self, header: &Header, claim: &Claim) -> bool {
-        let producers = self.producers.borrow();
-        let seen = producers.all.get(&header.producer_id).and_then(|it| it.first_sequence);
-        let seen = seen.filter(|it| it.0 == header.producer_epoch).map(|it| it.1);
-        // In the second protocol every transaction begins at sequence 0.
-        let first = if claim.adds_partition { Some(0) } else { seen };
-        first.is_some_and(|first| header.base_sequence > first)
+        claim.adds_partition
+            && header.base_sequence > 0
             && self.log().producer(header.producer_id).is_none()
     }
 
@@ -232,15 +225,10 @@ impl<E: Env> Partition<E> {
     /// Queues a batch after the others of its producer. The first one asks the coordinator.
     fn wait_for_coordinator(&self, mut wanted: Wanted, claim: Claim) {
         let producer = producer_of(&wanted.batch.header);
-        let sequence = (producer.epoch, wanted.batch.header.base_sequence);
-        self.with_producer(producer.id, |entry| {
-            let earlier = entry.first_sequence.filter(|it| it.0 == producer.epoch);
-            entry.first_sequence = Some(earlier.map_or(sequence, |it| it.min(sequence)));
-        });
         wanted.batch.payload = stalled::compact(wanted.batch.payload);
         let Some(reserved) = self.table.stalls().memory().reserve(&wanted.batch.payload) else {
-            self.producers.borrow_mut().forget_refused(producer.id, true);
-            return self.answer(wanted.reply, Err(Failure::Full));
+            self.producers.borrow_mut().forget_refused(producer.id);
+            return self.refuse(wanted, Failure::Full);
         };
         let is_first = self.with_producer(producer.id, |entry| {
             entry.waiting.push_back((wanted, reserved));
@@ -266,9 +254,8 @@ impl<E: Env> Partition<E> {
         let (refused, others): (Vec<_>, Vec<_>) = waiting.into_iter().partition(is_refused);
         others.into_iter().rev().for_each(|it| self.stalled.borrow_mut().push_front(it));
         if let Err(failure) = verdict {
-            let retries = failure == Failure::NotEnoughReplicas;
-            self.producers.borrow_mut().forget_refused(producer.id, retries);
-            refused.into_iter().for_each(|(wanted, _)| self.answer(wanted.reply, Err(failure)));
+            self.producers.borrow_mut().forget_refused(producer.id);
+            refused.into_iter().for_each(|(wanted, _)| self.refuse(wanted, failure));
         }
         self.retry_stalled();
     }
@@ -287,7 +274,7 @@ impl<E: Env> Partition<E> {
         let revoke_permit = || {
             let Some(number) = number.filter(|_| !is_late) else { return };
             self.with_producer(producer.id, |entry| {
-                (entry.min_number, entry.permit, entry.first_sequence) = (number + 1, None, None);
+                (entry.min_number, entry.permit) = (number + 1, None);
             });
         };
         let is_taken = self.mirroring.takes_marker(is_open, number.is_none());
@@ -307,7 +294,7 @@ impl<E: Env> Partition<E> {
             _ => None,
         };
         if let Some(failure) = is_taken.err().or(refusal) {
-            self.answer(wanted.reply, Err(failure));
+            self.refuse(wanted, failure);
             return None;
         }
         let end = self.log().offsets().log_end();

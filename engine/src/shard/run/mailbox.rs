@@ -50,11 +50,7 @@ impl<E: Env> Shard<E> {
             Header::Produce { token, partition, acks, now_ms, batch } => {
                 let reply = ProduceReply::Remote(from, token);
                 let batch = Accepted { header: batch::Header::parse(&batch), payload };
-                let partition = partition_of(partition);
-                match self.find(partition) {
-                    Some(found) => found.produce(batch, acks, now_ms, reply),
-                    None => reply.send(self.postbox(), Err(self.absence(partition))),
-                }
+                self.take_batch(partition_of(partition), batch, acks, now_ms, reply);
             }
             Header::Produced { token, result } => self.produced(token, result),
             Header::Read { token, partition, read, counts, watch } => {

@@ -20,7 +20,7 @@ use millrace_engine::{
 use super::{
     decode_budget::DecodedRequests, login_turns::LoginTurns, nodes::Nodes,
     producer_ids::ProducerIds, quota_charge::Throttle, retried_batches::RetriedBatches,
-    semaphore::Semaphore, telemetry::ConnectionTelemetry,
+    semaphore::Semaphore, telemetry::ConnectionTelemetry, unrouted_batches::UnroutedBatches,
 };
 use crate::{
     recorder::{Recorder, Refusal},
@@ -114,6 +114,8 @@ pub struct Peer {
     pub(in crate::handler) has_deleted_topics: Rc<Cell<bool>>,
     /// The partitions whose last batch it has to retry; clones share them.
     pub(in crate::handler) retried_batches: Rc<RetriedBatches>,
+    /// Its refused batches that no partition knows of; clones share them.
+    pub(in crate::handler) unrouted_batches: Rc<UnroutedBatches>,
     /// Its share sessions, which end with the last clone.
     pub(crate) share_sessions: Rc<ShareSessions>,
     /// Its watches on partitions, which also end with the last clone.
@@ -133,6 +135,7 @@ impl Peer {
             throttle: Throttle::default(),
             has_deleted_topics: Rc::default(),
             retried_batches: Rc::default(),
+            unrouted_batches: Rc::default(),
             share_sessions: Rc::default(),
             watches: Rc::default(),
         }

@@ -22,6 +22,7 @@ pub(super) mod quota_charge;
 mod retried_batches;
 pub(super) mod semaphore;
 pub(super) mod telemetry;
+mod unrouted_batches;
 
 pub(super) use self::{
     context::{Broker, Peer},

@@ -9,6 +9,7 @@
 mod backpressure;
 mod metrics;
 pub(crate) mod mirrored;
+mod order;
 mod refused;
 mod time_slice;
 mod topic;
@@ -209,11 +210,15 @@ impl Started {
                 Item::Partition(data) => {
                     let index = data.index;
                     let bytes = u32::try_from(data.records.len()).unwrap_or(u32::MAX);
-                    let Some(mut refused) = start_partition(broker, self, data, memory).await
+                    if !peer.unrouted_batches.is_empty() {
+                        Box::pin(order::report_earlier(broker, peer, self, &data)).await;
+                    }
+                    let Some(mut refused) = start_partition(broker, self, &data, memory).await
                     else {
                         return Some(Taken::Part);
                     };
                     if let Some(refused) = &mut refused {
+                        Box::pin(order::report_refused(broker, peer, self, &data)).await;
                         self.named.count(refused);
                         self.bytes += refused.held_bytes();
                         // Nobody else answers for it.
@@ -247,7 +252,7 @@ async fn moved_out(env: &RealEnv, frame: Chain) -> Chain {
 async fn start_partition(
     broker: &Broker,
     started: &Started,
-    data: PartitionProduceData,
+    data: &PartitionProduceData,
     memory: FrameMemory,
 ) -> Option<Option<Box<Refused>>> {
     let topic = match find_partition(broker, started, data.index) {
@@ -330,7 +335,6 @@ fn find_partition<'a>(
     if started.acks == Some(-1)
         && !state.isr.is_empty()
         && !are_enough_in_sync(state, topic.config.min_insync_replicas)
-        && !started.topics.last().is_some_and(|it| it.has_mirror)
     {
         return Err(ErrorCode::NotEnoughReplicas);
     }

@@ -23,8 +23,6 @@ pub(super) struct StartedTopic {
     pub(super) partitions: usize,
     /// The error of all its partitions, if the ACLs deny the write.
     pub(super) denial: Option<ErrorCode>,
-    /// Whether it is mirrored or fenced. Its leader must then see each batch that is refused.
-    pub(super) has_mirror: bool,
 }
 
 impl StartedTopic {
@@ -60,8 +58,7 @@ pub(super) fn find_topic(
         Some(known) => StartedName::Known(known.clone()),
         None => StartedName::Unknown(topic.name.to_string(), topic.topic_id),
     };
-    let has_mirror = known.is_some_and(|it| image.mirror(it.id).is_some());
-    StartedTopic { name, partitions: topic.partitions, denial, has_mirror }
+    StartedTopic { name, partitions: topic.partitions, denial }
 }
 
 /// Adds the real reason to the retriable error of a topic that is mirrored or fenced.
