@@ -1,8 +1,11 @@
 //! The limits of connections, requests and responses, all in one place. A cgroup memory limit
 //! scales the per-shard memory budgets down, see `MemoryScale`.
 
+mod overload;
+
 use std::time::Duration;
 
+pub use self::overload::*;
 #[expect(deprecated, reason = "its released path")]
 pub use crate::released::renamed::{CONNECTIONS_HELD_BACK_MAX, PRODUCE_TURN_NS};
 
@@ -49,11 +52,7 @@ pub const REQUESTS_OPEN_PER_CONNECTION: usize = 32;
 /// A begun frame that gets no bytes for this long leaves the shared receive buffers.
 pub const STALL_SETTLE: Duration = Duration::from_millis(200);
 
-/// Bytes of begun frames that the connections of one shard may hold together, or one frame of
-/// `socket.request.max.bytes` if that is more; beyond it the oldest large ones are closed.
-pub const BEGUN_BYTES_PER_SHARD: usize = 128 << 20;
-
-/// A begun frame up to this long gives way only when there is no longer one, in bytes.
+/// A connection that holds up to this many bytes is the last to be closed for memory.
 pub const SMALL_FRAME_BYTES: usize = 64 << 10;
 
 /// Unsettled pieces of a begun frame, beyond which small ones are copied together.
@@ -61,9 +60,6 @@ pub const FRAME_PIECES_MAX: usize = 32;
 
 /// Pieces of a begun frame shorter than this on average are small, in bytes.
 pub const FRAME_PIECE_BYTES_MIN: usize = 2 << 10;
-
-// The largest frame by default fits beside many small ones.
-const _: () = assert!(BEGUN_BYTES_PER_SHARD > millrace_engine::limits::FRAME_CAP_BYTES);
 
 /// How often a shard looks for idle and stalled connections.
 pub const SWEEP_INTERVAL: Duration = Duration::from_millis(200);
@@ -210,16 +206,6 @@ pub const QUEUED_BYTES_PER_SHARD: usize = 128 << 20;
 
 // The largest request fits beside many others.
 const _: () = assert!(QUEUED_BYTES_PER_SHARD > 2 * FETCH_REQUEST_CAP_BYTES * FETCH_MEMORY_FACTOR);
-
-/// The interval at which a Produce request that waits for a slow disk checks whether it may go on.
-pub(crate) const BACKPRESSURE_POLL: Duration = Duration::from_millis(5);
-
-/// Bytes of Produce requests of one shard that wait for long work, or one alone of any size;
-/// batches beyond it that need such work are refused, and clients send them again.
-pub const LONG_FRAMES_BYTES_PER_SHARD: usize = 128 << 20;
-
-// The largest frame by default fits beside many small ones.
-const _: () = assert!(LONG_FRAMES_BYTES_PER_SHARD > millrace_engine::limits::FRAME_CAP_BYTES);
 
 /// Memory of the large decoded requests of one shard, in bytes, or one alone of any size; others
 /// wait for their turn as they came, see `handler::ROWS` for what each may take.

@@ -502,16 +502,14 @@ fn bytes_behind_waiting_requests_leave_the_buffers_and_are_bounded() {
         let _ = stream.write_all(&waiting).and_then(|()| stream.write_all(behind));
         stream
     };
-    let mut open: Vec<TcpStream> = (0..most + 40).map(hold).collect();
+    let _open: Vec<TcpStream> = (0..2 * most).map(hold).collect();
     link.create_topic("bystander", 1).expect("it is served");
     link.produce("bystander", 0, b"value").expect("it is served");
-    let begun = Instant::now();
-    // What is read of the last piece is held besides.
-    while open.len() > most + 10 {
-        assert!(begun.elapsed() < TIMEOUT, "{} are open", open.len());
-        open.retain(|stream| !is_ended(stream, Duration::from_millis(1)));
-    }
-    assert!(open.len() > most / 2, "only {} of {most} are left", open.len());
+    link.produce("bystander", 0, &vec![7; VALUE_BYTES]).expect("a large request is served too");
+    let peak = kernel::peak_resident_bytes(broker.pid()).expect("it runs");
+    // The queued fetches take 64 MiB, and as much is read ahead.
+    let bound = BEGUN_BYTES_PER_SHARD as u64 + BUDGET_BYTES + REST_BYTES;
+    assert!(peak < bound, "{} MiB at its peak", peak >> 20);
 }
 
 /// With no descriptor left it says so once, serves whom it has, and goes on accepting later.

@@ -63,6 +63,7 @@ mod missing_files;
 mod monitoring;
 mod native_client;
 mod native_groups;
+mod overload;
 mod producer_sequences;
 mod profiles;
 mod protocol_levels;

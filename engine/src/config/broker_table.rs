@@ -309,7 +309,8 @@ const KAFKA: &[Definition] = &[
     row("max.connection.creation.rate", Rule::Integer(Int, 0, INT_MAX), Some("2147483647"),
         "The most new client connections per second. Further ones wait."),
     row("max.connections", Rule::Integer(Int, 0, INT_MAX), Some("2147483647"),
-        "The maximum number of connections. Further connections are closed at once."),
+        "The maximum number of connections. Further connections are closed at once, except on \
+         the inter-broker listener of a broker with several listeners."),
     row("max.connections.per.ip", Rule::Integer(Int, 0, INT_MAX), Some("2147483647"),
         "The most client connections from one address. Further ones are closed at once."),
     row("max.connections.per.ip.overrides", Rule::Text, Some(""),

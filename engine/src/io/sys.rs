@@ -252,14 +252,29 @@ pub(super) fn start_connect(address: SocketAddr) -> io::Result<OwnedFd> {
 
 /// Lets the kernel ask now and then whether the other side of a silent connection is still there.
 pub(super) fn keep_alive(socket: BorrowedFd<'_>) -> io::Result<()> {
-    let on: libc::c_int = 1;
-    let length = libc::socklen_t::try_from(size_of_val(&on)).expect("a few bytes");
-    let (level, name) = (libc::SOL_SOCKET, libc::SO_KEEPALIVE);
-    // SAFETY: `on` is as long as `length` says, and read before the call returns.
-    let done = unsafe {
-        libc::setsockopt(socket.as_raw_fd(), level, name, (&raw const on).cast(), length)
-    };
-    check(done).map(drop)
+    set_socket_option(socket, libc::SO_KEEPALIVE, 1)
+}
+
+/// Sets an integer option of the level `SOL_SOCKET`.
+pub(super) fn set_socket_option(socket: BorrowedFd<'_>, name: i32, value: i32) -> io::Result<()> {
+    let length = libc::socklen_t::try_from(size_of_val(&value)).expect("a few bytes");
+    let (fd, source) = (socket.as_raw_fd(), (&raw const value).cast());
+    // SAFETY: `value` is as long as `length` says, and read before the call returns.
+    check(unsafe { libc::setsockopt(fd, libc::SOL_SOCKET, name, source, length) }).map(drop)
+}
+
+/// The first `N` words of an option. Those that the kernel lacks are zero.
+pub(super) fn socket_option<const N: usize>(
+    socket: BorrowedFd<'_>,
+    level: i32,
+    name: i32,
+) -> io::Result<[u32; N]> {
+    let mut words = [0_u32; N];
+    let mut length = libc::socklen_t::try_from(size_of_val(&words)).expect("a few bytes");
+    let (fd, target) = (socket.as_raw_fd(), words.as_mut_ptr().cast());
+    // SAFETY: `words` is as long as `length` says, and both outlive the call.
+    check(unsafe { libc::getsockopt(fd, level, name, target, &raw mut length) })?;
+    Ok(words)
 }
 
 /// The time since a TCP connection last received an acknowledgement.
@@ -292,10 +307,15 @@ pub(super) fn shutdown(socket: BorrowedFd<'_>, how: i32) -> io::Result<()> {
 /// Whether a connection is over in both directions, as after a reset: nothing can be sent on it any
 /// more. One whose other side has only sent its last is not.
 pub(super) fn is_hung_up(socket: BorrowedFd<'_>) -> io::Result<bool> {
-    let mut asked = libc::pollfd { fd: socket.as_raw_fd(), events: 0, revents: 0 };
+    has_event(socket, libc::POLLHUP)
+}
+
+/// Whether `poll` reports this event now.
+pub(super) fn has_event(socket: BorrowedFd<'_>, event: i16) -> io::Result<bool> {
+    let mut asked = libc::pollfd { fd: socket.as_raw_fd(), events: event, revents: 0 };
     // SAFETY: `asked` is one valid entry, and with a timeout of 0 the call waits for nothing.
     check(unsafe { libc::poll(&raw mut asked, 1, 0) })?;
-    Ok(asked.revents & libc::POLLHUP != 0)
+    Ok(asked.revents & event != 0)
 }
 
 /// Raises the soft value of a resource limit to its hard one; returns it, `u64::MAX` if unlimited.

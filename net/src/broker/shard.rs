@@ -27,7 +27,7 @@ use millrace_engine::{
 use super::{Plan, Ready, accept, address_limit::AddressLimit};
 use crate::{
     conn::{self, Connections},
-    handler::{Broker, DecodedRequests, LoginTurns, ProducerIds, Semaphore, Settings},
+    handler::{Broker, DecodedRequests, DiskQueues, LoginTurns, ProducerIds, Semaphore, Settings},
     limits,
     recorder::{Recorder, Refusal},
     session::{Sessions, watch::WatchBudget},
@@ -216,7 +216,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
         config: config.clone(),
         settings,
         encoder: RefCell::new(Encoder::for_answers(responses)),
-        // Batches beyond this bound are refused, so a memory limit does not lower it.
+        disk_queues: DiskQueues::default(),
         long_frames: Semaphore::new(limits::LONG_FRAMES_BYTES_PER_SHARD),
         decoded: DecodedRequests::scaled(scale),
         share_downloads: DownloadBudget::new(scale.apply(limits::SHARE_DOWNLOAD_BYTES_PER_SHARD)),
@@ -240,7 +240,11 @@ async fn serve(broker: &Rc<Broker>, connections: &Rc<Connections>, mut limit: Ad
         // Over a limit, dropping the socket closes it.
         let (address, config) =
             (arrival.accepted.peer().ip(), broker.shard.image().config().clone());
-        let Some(on_node) = connections.take_place(config.max_connections) else {
+        // As in Kafka (KIP-402), clients cannot lock the operator out of the inter-broker listener.
+        let is_exempt = broker.config.listeners.len() > 1
+            && arrival.listener == broker.config.inter_broker_index();
+        let node_limit = if is_exempt { usize::MAX } else { config.max_connections };
+        let Some(on_node) = connections.take_place(node_limit) else {
             broker.recorder.refused(Refusal::ConnectionLimit, address, env.monotonic_ns());
             continue;
         };

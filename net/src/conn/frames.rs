@@ -1,9 +1,10 @@
 //! Cutting the received bytes into request frames, without copying them.
 //!
 //! Owns the bytes of one connection that no request has taken yet. Invariant: memory held is what
-//! was received, never what a length prefix claims. A bad length is final for the connection.
+//! was received and the buffer of one read, whatever a length prefix claims. A bad length is final
+//! for the connection.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, io};
 
 use millrace_engine::io::buf::{Chain, Slice, TailBuf};
 
@@ -74,6 +75,22 @@ impl Frames {
             return Err(BadLength);
         }
         Ok(self.take_frame(length))
+    }
+
+    /// The kind and the size, with its prefix, of a request that has arrived in part.
+    pub(super) fn partial(&self) -> Option<(Kind, usize)> {
+        let bytes = LENGTH_PREFIX_BYTES + request_length(self.front(), self.cap_bytes).ok()?;
+        (LENGTH_PREFIX_BYTES + KEY_BYTES..bytes).contains(&self.bytes).then(|| (self.kind(), bytes))
+    }
+
+    /// Lets `receive` append up to `length` bytes to memory outside the shared receive buffers.
+    pub(super) fn fill(
+        &mut self,
+        length: usize,
+        receive: impl FnOnce(&mut TailBuf) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        self.settle();
+        self.extend_own(length, receive).inspect(|count| self.bytes += count)
     }
 
     /// As [`Frames::next`], for a SASL message without a request header.
@@ -168,12 +185,6 @@ impl Frames {
         self.slices.len() > self.settled
     }
 
-    /// Whether some of what is held lies in memory of its own.
-    #[must_use]
-    pub fn is_settled(&self) -> bool {
-        self.settled > 0
-    }
-
     /// Moves what is held out of the shared receive buffers into memory of its own, so that a
     /// client that stops in mid-frame does not keep them from the others.
     ///
@@ -192,9 +203,18 @@ impl Frames {
     /// Copies what fits of `bytes` behind what is settled; returns the rest.
     fn settle_some<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
         let capacity = self.bytes.min(limits::SMALL_FRAME_BYTES).max(bytes.len());
+        let count = self.extend_own(capacity, |own| own.append(bytes));
+        bytes.get(count..).unwrap_or_default()
+    }
+
+    /// Lets `append` continue the settled bytes, in new memory of `capacity` if the last is full.
+    fn extend_own<T>(&mut self, capacity: usize, append: impl FnOnce(&mut TailBuf) -> T) -> T {
         let mut own = self.own.take().unwrap_or_else(|| TailBuf::unpooled(capacity));
         let mut start = own.len();
-        let count = own.append(bytes);
+        let result = append(&mut own);
+        if own.is_empty() {
+            return result;
+        }
         // Behind the last slice in the same memory, it makes that one longer.
         if start > 0 && self.settled > 0 {
             let last = self.slices.pop_back().expect("the loose ones were taken out");
@@ -204,7 +224,7 @@ impl Frames {
         self.slices.push_back(own.slice(start..own.len()));
         self.settled += 1;
         self.own = (own.spare() > 0).then_some(own);
-        bytes.get(count..).unwrap_or_default()
+        result
     }
 }
 

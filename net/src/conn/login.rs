@@ -11,7 +11,7 @@ use millrace_engine::io::{
     race,
 };
 
-use super::{Shared, frames::Frames, receive, take, wait::pause_reading};
+use super::{Shared, frames::Frames, receive::receive, take, wait::pause_reading};
 use crate::{
     handler,
     limits::FAILED_LOGIN_LINGER,
@@ -57,7 +57,7 @@ async fn handshake(
     let (mut session, mut plain) = (context.accept().map_err(audit).ok()?, Vec::new());
     while session.is_handshaking() {
         if frames.held_bytes() == 0 {
-            shared.received(receive(shared, frames).await?, frames);
+            receive(shared, frames).await?;
         }
         let (bytes, context, has_sasl) = (frames.take_all(), context.clone(), login.needs_sasl());
         let work = move || {
@@ -97,7 +97,7 @@ async fn authenticate(shared: &Rc<Shared>, frames: &mut Frames) -> Option<()> {
             Some(frame) => Box::pin(take(shared, frames, frame)).await.then_some(())?,
             None => {
                 frames.settle();
-                shared.received(receive(shared, frames).await?, frames);
+                receive(shared, frames).await?;
             }
         }
     }

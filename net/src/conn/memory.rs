@@ -1,9 +1,9 @@
 //! Bounds the memory that the connections of a shard use for slow clients.
 //!
 //! There are four sums: partial frames, queued requests, unsent responses, and the part of those
-//! responses outside the buffer pools. If a sum exceeds its bound, connections are closed until it
-//! fits. A connection that uses little is closed only if none uses much. Closing one connection
-//! does not visit the others.
+//! responses outside the buffer pools. Requests wait while the first two are high. If one of the
+//! last three still exceeds its bound, connections are closed until it fits. A connection that uses
+//! little is closed only if none uses much. Closing one connection does not visit the others.
 
 use std::{
     cell::Cell,
@@ -18,7 +18,10 @@ use millrace_engine::{
 };
 
 use super::{Connections, Queued, Shared};
-use crate::limits;
+use crate::{
+    limits,
+    recorder::{Bottleneck, Refusal},
+};
 
 /// The bytes that one connection contributes to a sum, and since when.
 #[derive(Default)]
@@ -50,20 +53,63 @@ impl MemoryUse {
 }
 
 impl Shared {
-    /// Bytes of a frame that has begun and is not complete; 0 once it is. Beyond the shard's bound
-    /// somebody's connection is closed: whoever asks looks at `closing` next.
+    /// Counts `bytes` that have arrived and belong to no started request, and the request that is
+    /// being started.
     pub(super) fn begun(&self, bytes: usize) {
-        let bytes = if self.closing.get() { 0 } else { bytes };
+        let bytes = self.starting_bytes.get() + if self.closing.get() { 0 } else { bytes };
         if self.begun.bytes() == 0 && bytes > 0 {
-            self.begun.since_ns.set(self.broker.shard.env().monotonic_ns());
+            let now_ns = self.broker.shard.env().monotonic_ns();
+            self.begun.since_ns.set(now_ns);
+            self.request_rate.restart(now_ns);
         }
-        self.begun.set(bytes, &self.connections.begun_bytes);
-        self.connections.limit_partial_frames();
+        let Connections { begun_bytes, budget, .. } = &*self.connections;
+        self.begun.set(bytes, begun_bytes);
+        if !budget.is_overloaded() && budget.is_short(begun_bytes.get()) {
+            self.connections.check_overload();
+        }
     }
 
-    /// What of a frame has begun counts no more.
-    pub(super) fn holds_no_frame(&self) {
-        self.begun.set(0, &self.connections.begun_bytes);
+    /// The current request has left the reader, so its memory is free for the next one.
+    pub(super) fn release_request(&self) {
+        self.starting_bytes.set(0);
+        self.reservation.take();
+        self.begun(0);
+    }
+
+    /// Logs, counts and ends a connection whose memory others need.
+    pub(super) fn end_for_memory(&self, cause: &str) {
+        if !self.closing.get() {
+            let (broker, address) = (&self.broker, self.peer.address);
+            let reason = format!("{cause}, and other connections need its memory");
+            let now_ns = broker.shard.env().monotonic_ns();
+            broker.recorder.refused_because(Refusal::Memory, address, now_ns, &reason);
+        }
+        self.end();
+    }
+
+    /// Ends a connection whose queued requests hold up others because it reads no responses.
+    pub(super) fn end_if_it_blocks_the_queue(&self, now_ns: u64) {
+        let is_stalled = self.unsent.bytes() > 0
+            && Duration::from_nanos(self.unsent.age_ns(now_ns)) >= limits::UNSENT_GRACE;
+        if is_stalled && !self.queued.is_small() && self.connections.is_queue_short() {
+            self.end_for_memory("it does not read its responses");
+        }
+    }
+
+    /// Waits until a large request fits into the queue. If the queue does not move, the request
+    /// goes on, and the connections that hold most are closed.
+    pub(super) async fn wait_for_queue(&self, bytes: usize) {
+        let (all, env) = (&self.connections, self.broker.shard.env());
+        let since_ns = env.monotonic_ns();
+        let _turn = all.queue_turn.acquire_fairly(1, bytes).await;
+        let still_for = || Duration::from_nanos(env.monotonic_ns() - all.queue_moved_ns.get());
+        while all.is_queue_short() && still_for() < limits::STALL_GRACE && !self.closing.get() {
+            env.sleep(limits::BACKPRESSURE_POLL).await;
+        }
+        if !all.is_queue_short() {
+            all.queue_moved_ns.set(env.monotonic_ns());
+        }
+        self.broker.recorder.waited(Bottleneck::Memory, env.monotonic_ns() - since_ns);
     }
 
     /// A request that will have its place takes so many bytes by now; `false` when the connection
@@ -145,13 +191,9 @@ impl Shared {
 }
 
 impl Connections {
-    /// Closes connections until the partial frames fit their bound, starting with the oldest large
-    /// frame.
-    fn limit_partial_frames(&self) {
-        let bound = limits::BEGUN_BYTES_PER_SHARD.max(self.broker.settings.frame_cap_bytes);
-        let excess_bytes = self.excess_bytes(self.begun_bytes.get(), bound, |one| &one.begun);
-        let rank = |one: &Shared| Some((one.begun.is_small(), one.begun.since_ns.get()));
-        self.close_until_freed(excess_bytes, |one| &one.begun, rank, Shared::close);
+    /// Whether queued requests hold so much that further ones should wait.
+    pub(super) fn is_queue_short(&self) -> bool {
+        self.queued_bytes.get() > self.memory_scale.apply(limits::QUEUED_BYTES_PER_SHARD) / 4 * 3
     }
 
     /// Closes connections until the queued requests fit their bound: the largest first, then the
@@ -164,7 +206,7 @@ impl Connections {
             let bytes = if is_small { 0 } else { one.queued.bytes() };
             Some((!one.closing.get(), is_small, Reverse(bytes), one.queued.since_ns.get()))
         };
-        self.close_until_freed(excess_bytes, |one| &one.queued, rank, Shared::end);
+        self.close_until_freed(excess_bytes, |one| &one.queued, rank, "its requests are too large");
     }
 
     /// Closes slow clients, the most overdue first, until the unsent responses fit their bound.
@@ -181,7 +223,7 @@ impl Connections {
             let due_ns = if is_short { one.send_deadline.due_ns() } else { quiet_ns };
             (due_ns <= now_ns).then_some(due_ns)
         };
-        self.close_until_freed(excess_bytes, |one| &one.unsent, rank, Shared::end);
+        self.close_until_freed(excess_bytes, |one| &one.unsent, rank, "it reads too slowly");
     }
 
     /// Closes connections, the largest first, until the unsent responses outside the pools fit
@@ -192,7 +234,12 @@ impl Connections {
         let rank = |one: &Shared| {
             Some((!one.closing.get(), Reverse(one.unsent_own.bytes()), one.unsent.since_ns.get()))
         };
-        self.close_until_freed(excess_bytes, |one| &one.unsent_own, rank, Shared::end);
+        self.close_until_freed(
+            excess_bytes,
+            |one| &one.unsent_own,
+            rank,
+            "its response is too large",
+        );
     }
 
     /// How far `sum_bytes` is over `bound`, after a memory limit has scaled the bound. The largest
@@ -211,14 +258,14 @@ impl Connections {
         sum_bytes.saturating_sub(bound.min(scaled + largest))
     }
 
-    /// Calls `end` on connections until `excess_bytes` are freed, the lowest rank first.
+    /// Ends connections until `excess_bytes` are freed, the lowest rank first.
     /// Connections without a rank are spared.
     fn close_until_freed<K: Ord>(
         &self,
         excess_bytes: usize,
         usage: impl Fn(&Shared) -> &MemoryUse,
         rank: impl Fn(&Shared) -> Option<K>,
-        end: impl Fn(&Shared),
+        cause: &str,
     ) {
         if excess_bytes == 0 {
             return;
@@ -233,14 +280,17 @@ impl Connections {
                 return;
             }
             left_bytes = left_bytes.saturating_sub(usage(&one).bytes());
-            end(&one);
+            one.end_for_memory(cause);
         }
     }
 
-    /// Whether no connection has begun a frame, waits for an answer or leaves one untaken.
+    /// Whether no connection has begun a frame, waits for an answer or leaves one untaken, and
+    /// memory is plentiful.
     pub(super) fn holds_nothing(&self) -> bool {
         let sums = [&self.begun_bytes, &self.queued_bytes, &self.unsent_bytes, &self.waiting];
         sums.iter().all(|sum| sum.get() == 0)
+            && !self.budget.is_overloaded()
+            && !self.is_short_of_memory()
     }
 
     /// The connections that live now.

@@ -5,12 +5,17 @@
 //! later requests start. Knows neither files nor partitions. Whatever a client sends, the worst
 //! that happens is that its own connection closes.
 
+mod budget;
 mod controller;
 mod counts;
 mod frames;
 mod login;
 mod memory;
+mod overload;
+mod probe;
+mod receive;
 mod slow_client;
+mod socket_buffer;
 pub mod sweep;
 #[cfg(test)]
 mod tests;
@@ -29,7 +34,7 @@ use std::{
 use millrace_engine::{
     io::{
         Clock, Spawn,
-        buf::{Chain, Pool, Slice, TailBuf},
+        buf::{Chain, Pool, TailBuf},
         net::Stream,
         race,
         runtime::MemoryScale,
@@ -37,16 +42,20 @@ use millrace_engine::{
     shard::{message::Arrival, signal::Signal},
 };
 
-pub(crate) use self::{controller::ControllerConnections, counts::ConnectionCounts};
 use self::{
+    budget::{RequestBudget, Reservation},
     counts::Place,
     frames::Frames,
     memory::MemoryUse,
-    slow_client::SendDeadline,
+    probe::Probe,
+    receive::receive,
+    slow_client::{RequestRate, SendDeadline},
+    socket_buffer::{SocketBuffer, SocketGrowth},
     wait::{Wait, pause_reading},
 };
+pub(crate) use self::{controller::ControllerConnections, counts::ConnectionCounts};
 use crate::{
-    handler::{self, Broker, Peer, ProduceTimeout, QuotaCharge, produce},
+    handler::{self, Broker, Peer, ProduceTimeout, QuotaCharge, Semaphore, produce},
     limits,
     recorder::Refusal,
     security::{Admission, Ticket, tls::Transport},
@@ -105,8 +114,15 @@ struct Shared {
     heard_ns: Cell<u64>,
     /// The timeout of the Produce request whose response is next.
     produce_timeout: ProduceTimeout,
-    /// Bytes of a frame that has begun and is not complete, since its first byte.
+    /// The received bytes that the reader holds, since the first of them.
     begun: MemoryUse,
+    /// Of those, the whole request that it is starting.
+    starting_bytes: Cell<usize>,
+    /// The memory of the current request, if that has arrived under overload.
+    reservation: RefCell<Option<Reservation>>,
+    request_rate: RequestRate,
+    socket_buffer: SocketBuffer,
+    probe: Probe,
     /// Memory of the requests that are read and not yet answered, since there were none.
     queued: MemoryUse,
     /// Of that, what the one takes that has no place in the queue yet, in bytes.
@@ -124,23 +140,11 @@ impl Shared {
     /// no other connection.
     fn close(&self) {
         self.closing.set(true);
-        self.holds_no_frame();
+        self.begun(0);
         self.closed.fire();
         self.came.fire();
         self.done.fire();
         self.nudge.fire();
-    }
-
-    /// Adds received bytes to `frames`. An invalid TLS record ends the connection.
-    fn received(&self, slice: Slice, frames: &mut Frames) {
-        if let Some(ticket) = &*self.ticket.borrow() {
-            ticket.received(slice.len());
-        }
-        match self.tls.get().map(|tls| tls.decrypt(&slice)) {
-            None => frames.push(slice),
-            Some(Ok(plain)) => plain.slices().iter().for_each(|it| frames.push(it.clone())),
-            Some(Err(_)) => self.end(),
-        }
     }
 
     async fn send(&self, plain: &Chain) -> io::Result<()> {
@@ -172,8 +176,14 @@ pub struct Connections {
     last: Cell<u64>,
     /// Bytes of begun frames that they hold together.
     begun_bytes: Cell<usize>,
+    budget: RequestBudget,
+    socket_growth: Rc<SocketGrowth>,
     /// Memory of requests that are not yet answered, together.
     queued_bytes: Cell<usize>,
+    /// Large requests take turns to wait for that memory.
+    queue_turn: Semaphore,
+    /// When one of them last found enough.
+    queue_moved_ns: Cell<u64>,
     /// Memory of answers that their clients have not taken, together.
     unsent_bytes: Cell<usize>,
     /// Of that, what lies outside the pools.
@@ -213,7 +223,13 @@ impl Connections {
             list: RefCell::default(),
             last: Cell::new(0),
             begun_bytes: Cell::new(0),
+            budget: RequestBudget::new(memory_scale),
+            socket_growth: SocketGrowth::new(
+                memory_scale.apply(limits::SOCKET_GROWTH_BYTES_PER_SHARD),
+            ),
             queued_bytes: Cell::new(0),
+            queue_turn: Semaphore::new(1),
+            queue_moved_ns: Cell::new(0),
             unsent_bytes: Cell::new(0),
             unsent_own_bytes: Cell::new(0),
             waiting: Cell::new(0),
@@ -275,6 +291,11 @@ impl Shared {
             heard_ns: Cell::new(now_ns),
             produce_timeout: ProduceTimeout::default(),
             begun: MemoryUse::default(),
+            starting_bytes: Cell::new(0),
+            reservation: RefCell::default(),
+            request_rate: RequestRate::default(),
+            socket_buffer: SocketBuffer::new(connections.socket_growth.clone()),
+            probe: Probe::default(),
             queued: MemoryUse::default(),
             taking_bytes: Cell::new(0),
             unsent: MemoryUse::default(),
@@ -297,6 +318,7 @@ pub async fn serve(connections: Rc<Connections>, arrival: Arrival) {
     let shared = Shared::new(&connections, arrival);
     connections.broker.shard.env().spawn(writer::run(shared.clone()));
     read(&shared).await;
+    shared.release_request();
     shared.close();
 }
 
@@ -309,114 +331,97 @@ async fn read(shared: &Rc<Shared>) {
     }
     frames.set_cap(frame_cap_bytes);
     while !shared.closing.get() {
-        loop {
-            if shared.peer.throttle.is_unread() {
-                wait_out_throttle(shared, &mut frames).await;
-            }
-            match frames.next() {
-                Ok(Some(frame)) => {
-                    // Whole, and the next one is not looked at before this one has its turn.
-                    shared.begun(0);
-                    if !take(shared, &mut frames, frame).await {
-                        return;
-                    }
-                }
-                Ok(None) => break,
-                Err(_) => return shared.broker.report_invalid(&shared.peer, &frames.refused()),
-            }
+        // A reservation is not kept during a throttle delay, so its request goes first.
+        if shared.peer.throttle.is_unread() && shared.reservation.borrow().is_none() {
+            wait_out_throttle(shared, &mut frames).await;
         }
-        match receive(shared, &mut frames).await {
-            Some(slice) => shared.received(slice, &mut frames),
-            None => return,
+        let goes_on = match frames.next() {
+            Ok(Some(frame)) => !shared.closing.get() && take(shared, &mut frames, frame).await,
+            Ok(None) => receive(shared, &mut frames).await.is_some(),
+            Err(_) => return shared.broker.report_invalid(&shared.peer, &frames.refused()),
+        };
+        if !goes_on {
+            return;
         }
     }
 }
 
 /// Reads nothing from a throttled client until its throttle time is over or the connection closes.
 async fn wait_out_throttle(shared: &Rc<Shared>, frames: &mut Frames) {
+    let env = shared.broker.shard.env();
+    let since_ns = env.monotonic_ns();
     let throttled = shared.peer.throttle.until_read(&shared.broker);
     pause_reading(shared, frames, race(throttled, shared.closed.wait())).await;
     // It was told to be silent.
-    shared.heard_ns.set(shared.broker.shard.env().monotonic_ns());
+    shared.heard_ns.set(env.monotonic_ns());
+    shared.probe.note_wait(shared.heard_ns.get() - since_ns, limits::PROBE_AFTER_THROTTLE);
 }
 
-/// The next bytes; `None` at the end of the connection, however it ends. Waits on no timer of its
-/// own: `sweep` nudges a connection that idles or stalls.
-async fn receive(shared: &Rc<Shared>, frames: &mut Frames) -> Option<Slice> {
-    loop {
-        shared.begun(frames.held_bytes());
-        if shared.closing.get() || shared.broker.shard.is_stopping() {
-            return None;
-        }
-        if shared.stream.pool_pressure() || shared.nudge.is_fired() || frames.is_scattered() {
-            frames.settle();
-        }
-        shared.nudge.rearm();
-        if let Some(received) = race(shared.stream.recv(), shared.nudge.wait()).await {
-            shared.heard_ns.set(shared.broker.shard.env().monotonic_ns());
-            return received.ok().flatten();
-        }
-    }
-}
-
-/// Starts one request; `false` when the connection is to be closed. `frames` holds what came behind
-/// it.
+/// Starts one request, and waits until the next may start; `false` when the connection is to be
+/// closed. `frames` holds what came behind it.
 async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
-    let Some((row, header)) = header_of(shared, &frame) else { return false };
-    let (kind, api, received_ns) = (row.kind, header.key, shared.heard_ns.get());
-    // The frame may have waited in the buffer, so the time of its arrival does not count.
-    if !shared.peer.admits(api, shared.broker.shard.env()) {
-        return false;
-    }
     let frame_bytes = frame.len();
-    let queued = match kind {
-        handler::Kind::Produce if api.is_mirror_request(header.version) => {
-            let keeps = |bytes| shared.takes(bytes);
-            let start = produce::mirrored::start(&shared.broker, &shared.peer, frame, keeps);
-            let Some(started) = pause_reading(shared, frames, Box::pin(start)).await else {
-                return false;
-            };
-            Queued { bytes: started.held_bytes(), work: Work::Mirror(started), api, received_ns }
-        }
-        // What was sent before it is answered, or waits as it may: a Produce or a Fetch.
-        handler::Kind::Produce => {
-            let (broker, peer) = (&shared.broker, &shared.peer);
-            let quota = QuotaCharge::of_header(broker, peer, &header);
-            let start = pin!(produce::start(broker, peer, frame, |bytes| shared.takes(bytes)));
-            let start = quota.measure(broker.shard.env(), start);
-            match pause_reading(shared, frames, start).await {
-                Some(mut started) => {
-                    let is_answered = started.is_answered();
-                    let told_ms = quota.produced(broker, peer, frame_bytes, is_answered);
-                    started.tell_throttle_time(told_ms);
-                    let bytes = started.held_bytes();
-                    Queued { work: Work::Produce(started), bytes, api, received_ns }
-                }
-                None => return false,
-            }
-        }
-        // Requests that wait their turn leave the shared receive buffers.
-        handler::Kind::Fetch | handler::Kind::Member | handler::Kind::Plain => {
-            let copy = moved_out(shared.broker.shard.pool(), frame);
-            let bytes = copy.pinned_bytes().max(frame_bytes * row.memory_factor);
-            Queued { work: Work::Run(copy), bytes, api, received_ns }
-        }
-    };
+    shared.starting_bytes.set(frame_bytes);
+    let started = pause_reading(shared, frames, pin!(start(shared, frame))).await;
+    shared.release_request();
+    let Some((kind, queued)) = started else { return false };
     if !shared.enqueue(queued) {
         return false;
     }
-    let open_max = match kind {
-        handler::Kind::Produce => limits::REQUESTS_OPEN_PER_CONNECTION,
-        handler::Kind::Fetch | handler::Kind::Member
-            if frame_bytes <= limits::WAITING_REQUEST_BYTES =>
-        {
-            limits::REQUESTS_OPEN_PER_CONNECTION
+    let may_pipeline = match kind {
+        handler::Kind::Produce => !shared.connections.is_queue_short(),
+        handler::Kind::Fetch | handler::Kind::Member => {
+            frame_bytes <= limits::WAITING_REQUEST_BYTES
         }
-        // Anything else is answered before the next request is looked at.
-        handler::Kind::Fetch | handler::Kind::Member | handler::Kind::Plain => 1,
+        handler::Kind::Plain => false,
     };
+    let open_max = if may_pipeline { limits::REQUESTS_OPEN_PER_CONNECTION } else { 1 };
     pause_reading(shared, frames, wait_for(shared, || shared.open.get() < open_max)).await
         && !shared.peer.login.has_failed()
+}
+
+/// Hands a Produce request to its partitions, or prepares any other request for the queue.
+async fn start(shared: &Shared, frame: Chain) -> Option<(handler::Kind, Queued)> {
+    let (broker, peer) = (&shared.broker, &shared.peer);
+    let (row, header) = header_of(shared, &frame)?;
+    let (api, frame_bytes, received_ns) = (header.key, frame.len(), shared.heard_ns.get());
+    // The frame may have waited in the buffer, so the time of its arrival does not count.
+    peer.admits(api, broker.shard.env()).then_some(())?;
+    // The first request of a connection comes before the kernel has grown its buffer.
+    if matches!(api, ApiId::ApiVersions | ApiId::Produce) {
+        let burst_bytes = QuotaCharge::producer_burst(broker, peer, &header);
+        let is_charged = !api.is_mirror_request(header.version);
+        shared.socket_buffer.set_quota(&shared.stream, burst_bytes.filter(|_| is_charged));
+    }
+    let (keeps, may_have_left) = (|bytes| shared.takes(bytes), shared.probe.take_due());
+    let (bytes, work) = match row.kind {
+        handler::Kind::Produce if api.is_mirror_request(header.version) => {
+            let started = Box::pin(produce::mirrored::start(broker, peer, frame, keeps)).await?;
+            (started.held_bytes(), Work::Mirror(started))
+        }
+        // What was sent before it is answered, or waits as it may: a Produce or a Fetch.
+        handler::Kind::Produce => {
+            if may_have_left && Box::pin(probe::has_left(shared, &frame)).await {
+                return None;
+            }
+            let quota = QuotaCharge::of_header(broker, peer, &header);
+            let start = pin!(produce::start(broker, peer, frame, keeps));
+            let mut started = quota.measure(broker.shard.env(), start).await?;
+            let told_ms = quota.produced(broker, peer, frame_bytes, started.is_answered());
+            started.tell_throttle_time(told_ms);
+            (started.held_bytes(), Work::Produce(started))
+        }
+        // Requests that wait their turn leave the shared receive buffers.
+        handler::Kind::Fetch | handler::Kind::Member | handler::Kind::Plain => {
+            let copy = moved_out(broker.shard.pool(), frame);
+            let bytes = copy.pinned_bytes().max(frame_bytes * row.memory_factor);
+            if frame_bytes > limits::UNRESERVED_REQUEST_BYTES {
+                Box::pin(shared.wait_for_queue(bytes)).await;
+            }
+            (bytes, Work::Run(copy))
+        }
+    };
+    Some((row.kind, Queued { work, bytes, api, received_ns }))
 }
 
 /// The header of a request and the row of its API. A request without them is logged.

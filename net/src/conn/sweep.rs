@@ -54,6 +54,8 @@ pub(super) fn sweep(connections: &Connections) {
         check_connection(&connection, now_ns);
     }
     connections.limit_unsent(now_ns);
+    connections.check_overload();
+    connections.close_stalled(now_ns);
 }
 
 /// A client that takes no answer would keep the memory of its records from the others for ever.
@@ -63,6 +65,7 @@ fn end_stuck_send(connection: &Shared, now_ns: u64) {
     if unsent.bytes() > 0 && u128::from(unsent.age_ns(now_ns)) >= idle_timeout.as_nanos() {
         connection.end();
     }
+    connection.end_if_it_blocks_the_queue(now_ns);
 }
 
 fn check_connection(connection: &Shared, now_ns: u64) {

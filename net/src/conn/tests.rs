@@ -15,7 +15,7 @@ use std::{
 
 use millrace_engine::{
     batch::{BatchBuilder, BatchOptions, Codec, NewRecord},
-    io::{buf::Slice, probe, runtime::RuntimeOptions},
+    io::buf::Slice,
     limits::PARTITIONS_MAX,
     types::TopicId,
 };
@@ -95,25 +95,29 @@ async fn until(connections: &Rc<Connections>, holds: impl Fn(&Shared) -> bool) -
     }
 }
 
-/// Each closed the next one from within, as deep as there were connections.
 #[test]
-fn any_number_of_connections_is_closed_at_once() {
+fn only_stalled_connections_that_hold_up_others_are_closed() {
+    const BYTES: usize = BEGUN_BYTES_PER_SHARD / 2 / 16;
     on_a_shard(async |broker| {
-        let machine = probe::machine(&RuntimeOptions::for_tests(1)).expect("a usual one");
-        let count = usize::try_from(machine.descriptors / 2).unwrap_or(8_000).min(8_000);
-        let connections = Connections::new(broker);
-        let (_client, crowd) = idle(&connections, count);
-        let share = BEGUN_BYTES_PER_SHARD / count;
-        assert!(share <= limits::SMALL_FRAME_BYTES, "all are small ones");
-        crowd.iter().for_each(|one| one.begun(share));
-        assert!(crowd.iter().all(|one| !one.closing.get()));
-        // As if one more had almost as much as they.
-        let more = BEGUN_BYTES_PER_SHARD / 10 * 9;
-        connections.begun_bytes.update(|bytes| bytes + more);
-        let excess = connections.begun_bytes.get() - BEGUN_BYTES_PER_SHARD;
-        crowd[count - 1].begun(share);
-        let closed = crowd.iter().take_while(|one| one.closing.get()).count();
-        assert_eq!(closed, excess.div_ceil(share), "the oldest, and no more than had to be");
+        let (env, connections) = (broker.shard.env(), Connections::new(broker.clone()));
+        let (_client, crowd) = idle(&connections, 17);
+        let reserve = || connections.budget.reserve(budget::Class::Produce, BYTES);
+        for one in &crowd[..16] {
+            one.reservation.replace(Some(reserve().await));
+            one.begun(BYTES);
+        }
+        crowd[16].begun(100);
+        let closed_at = |now_ns, sending: usize| {
+            crowd[..sending].iter().for_each(|one| one.request_rate.received(1 << 30, now_ns));
+            connections.close_stalled(now_ns);
+            Vec::from_iter((0..17).filter(|at| crowd[*at].closing.get()))
+        };
+        let later_ns = env.monotonic_ns() + 10 * SECOND_NS;
+        assert!(closed_at(later_ns, 0).is_empty(), "no request waits");
+        let mut waiting = pin!(reserve());
+        assert!(race(waiting.as_mut(), env.yield_now()).await.is_none());
+        assert!(closed_at(later_ns, 8).is_empty(), "half of the memory is in use");
+        assert_eq!(closed_at(later_ns + 10 * SECOND_NS, 4), Vec::from_iter(4..16));
     });
 }
 
@@ -449,16 +453,16 @@ async fn error_of(broker: &Rc<Broker>, frame: &[u8]) -> ErrorCode {
 }
 
 #[test]
-fn a_batch_that_is_long_work_is_refused_while_too_many_wait_and_small_ones_are_not() {
+fn a_batch_that_is_long_work_waits_for_its_turn_and_small_ones_do_not() {
     on_a_shard(async |broker| {
-        let (small, long) = (produce_of("packed", 100), produce_of("packed", 100_000));
+        let long = produce_of("packed", 100_000);
         let others = broker.long_frames.try_acquire(rig::LONG_FRAMES_BYTES).expect("alone");
         assert_eq!(error_of(&broker, &produce_of("orders", 100)).await, ErrorCode::None);
-        assert_eq!(error_of(&broker, &small).await, ErrorCode::KafkaStorageError);
-        assert_eq!(error_of(&broker, &long).await, ErrorCode::KafkaStorageError);
+        let mut waiting = pin!(error_of(&broker, &long));
+        assert_eq!(race(waiting.as_mut(), broker.shard.env().yield_now()).await, None);
+        assert!(broker.long_frames.has_waiters());
         drop(others);
-        assert_eq!(error_of(&broker, &small).await, ErrorCode::None);
-        assert_eq!(error_of(&broker, &long).await, ErrorCode::None);
+        assert_eq!(waiting.await, ErrorCode::None);
     });
 }
 

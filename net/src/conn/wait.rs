@@ -1,9 +1,8 @@
-//! What a connection's reader leaves lying while it waits: for an answer that makes room, or for
-//! work on a request.
+//! What becomes of the bytes that arrive while a connection's reader waits.
 //!
-//! Owns whether it waits. The kernel goes on receiving for it, into buffers that all connections of
-//! the shard share. Invariant: they are free again after two looks of the sweep at most, after one
-//! where they are short, and what was in them counts among the begun frames from then on.
+//! Unless the shard is overloaded, the kernel goes on receiving into buffers that all connections
+//! share. These bytes count against the budget at once. They leave the buffers after two sweeps at
+//! most, and sooner if memory is short.
 
 use std::{
     cell::Cell,
@@ -25,6 +24,12 @@ pub(super) struct Wait {
     is_loose: Cell<bool>,
 }
 
+impl Wait {
+    pub(super) fn is_on(&self) -> bool {
+        self.since.get().is_some()
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Since {
     LastLook,
@@ -43,44 +48,37 @@ pub(super) async fn pause_reading<T>(
     if let Poll::Ready(done) = poll_fn(|context| Poll::Ready(work.as_mut().poll(context))).await {
         return done;
     }
-    shared.begin_wait(frames);
+    shared.wait.since.set(Some(Since::LastLook));
+    shared.connections.waiting.update(|count| count + 1);
     let done = loop {
-        if let Some(done) = race(work.as_mut(), shared.nudge.wait()).await {
+        shared.count_unread(frames);
+        let news = async { _ = race(shared.stream.until_unread(), shared.nudge.wait()).await };
+        if let Some(done) = race(work.as_mut(), news).await {
             break done;
         }
-        shared.nudge.rearm();
-        shared.release_buffers(frames);
     };
     shared.end_wait();
     done
 }
 
 impl Shared {
-    fn begin_wait(&self, frames: &mut Frames) {
-        self.wait.since.set(Some(Since::LastLook));
-        self.wait.is_loose.set(frames.is_loose());
-        self.connections.waiting.update(|count| count + 1);
-        if self.stream.pool_pressure() {
-            self.release_buffers(frames);
-        } else if frames.is_settled() {
-            // What an earlier wait has settled is to count in this one as well.
-            self.begun(frames.held_bytes());
-        }
-    }
-
-    /// Moves what was received into memory of its own, which counts. At the end of the connection
-    /// nobody takes it any more, and nothing counts: it goes.
-    fn release_buffers(&self, frames: &mut Frames) {
+    /// Moves what has arrived into `frames`, and out of the shared buffers if that is due. At the
+    /// end of the connection it is dropped.
+    fn count_unread(&self, frames: &mut Frames) {
         let unread = self.stream.take_unread();
         if self.closing.get() {
             frames.clear();
         } else {
-            for slice in unread {
-                self.received(slice, frames);
-            }
+            unread.for_each(|slice| self.received(slice, frames));
+        }
+        if self.is_metered() {
+            self.stream.stop_reading_ahead();
+        }
+        if self.is_metered() || self.nudge.is_fired() || self.stream.pool_pressure() {
             frames.settle();
         }
-        self.wait.is_loose.set(false);
+        self.nudge.rearm();
+        self.wait.is_loose.set(frames.is_loose());
         self.begun(frames.held_bytes());
     }
 
@@ -100,7 +98,7 @@ impl Shared {
         let Some(since) = self.wait.since.get() else { return false };
         self.wait.since.set(Some(Since::Before));
         let is_due = since == Since::Before || self.stream.pool_pressure();
-        if is_due && (self.wait.is_loose.get() || self.stream.has_unread()) {
+        if is_due && self.wait.is_loose.get() {
             self.nudge.fire();
         }
         true

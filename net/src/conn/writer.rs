@@ -75,7 +75,7 @@ async fn answer(shared: &Rc<Shared>, api: ApiId, work: Work) -> Option<Option<Ch
 /// Sends an answer piece by piece, and lets go of each that the client has taken.
 async fn send(shared: &Rc<Shared>, answer: Chain) -> bool {
     let (env, pool) = (shared.broker.shard.env(), shared.broker.shard.pool());
-    let mut left = answer;
+    let Some(mut left) = shared.probe.rest_of(answer) else { return false };
     while !left.is_empty() {
         let piece_bytes = piece_bytes(pool);
         shared.unsent(&left, piece_bytes, env.monotonic_ns());

@@ -41,7 +41,7 @@ pub use self::{
 pub(crate) use self::{
     api::sasl::step as sasl_step,
     controller::{Controller, ControllerState},
-    shared::{login_turns::LoginTurns, semaphore::Permit},
+    shared::{disk_queues::DiskQueues, login_turns::LoginTurns, semaphore::Permit},
 };
 use crate::wire::{ApiHeader, ApiId, Cursor};
 

@@ -12,16 +12,18 @@ pub(crate) enum Refusal {
     AddressLimit,
     RateQuota,
     InvalidRequest,
+    Memory,
 }
 
 impl Refusal {
     /// All of them, each with its label.
-    pub(crate) const ALL: [(Self, &str); 5] = [
+    pub(crate) const ALL: [(Self, &str); 6] = [
         (Self::ConnectionLimit, "max_connections"),
         (Self::ListenerLimit, "listener_max_connections"),
         (Self::AddressLimit, "max_connections_per_ip"),
         (Self::RateQuota, "connection_creation_rate"),
         (Self::InvalidRequest, "invalid_request"),
+        (Self::Memory, "memory"),
     ];
 
     pub(super) fn explanation(self) -> &'static str {
@@ -31,6 +33,7 @@ impl Refusal {
             Self::AddressLimit => "max.connections.per.ip is reached",
             Self::RateQuota => "the address exceeds its connection_creation_rate quota",
             Self::InvalidRequest => "its request is invalid",
+            Self::Memory => "it holds memory that other connections need",
         }
     }
 }
@@ -49,6 +52,20 @@ impl Throttled {
         [(Self::Produce, "Produce"), (Self::Fetch, "Fetch"), (Self::Other, "Other")];
 }
 
+/// What a request waits for under overload.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Bottleneck {
+    Memory,
+    Validation,
+    Disk,
+}
+
+impl Bottleneck {
+    /// All of them, each with its label.
+    pub(crate) const ALL: [(Self, &str); 3] =
+        [(Self::Memory, "memory"), (Self::Validation, "validation"), (Self::Disk, "disk")];
+}
+
 /// Written by one shard, in cache lines that no other shard writes to.
 #[repr(align(128))]
 pub(crate) struct ShardCounters {
@@ -61,6 +78,7 @@ pub(crate) struct ShardCounters {
     refusals: [Counter; Refusal::ALL.len()],
     /// Throttled requests and their throttle time in ms.
     throttles: [[Counter; 2]; Throttled::ALL.len()],
+    waited_us: [Counter; Bottleneck::ALL.len()],
 }
 
 impl ShardCounters {
@@ -74,6 +92,7 @@ impl ShardCounters {
             connections: zeros(listeners),
             refusals: Default::default(),
             throttles: Default::default(),
+            waited_us: Default::default(),
         }
     }
 
@@ -112,6 +131,10 @@ impl ShardCounters {
 
     pub(crate) fn refusals(&self, refusal: Refusal) -> &Counter {
         &self.refusals[refusal as usize]
+    }
+
+    pub(crate) fn waited_us(&self, bottleneck: Bottleneck) -> &Counter {
+        &self.waited_us[bottleneck as usize]
     }
 
     pub(crate) fn throttles(&self, request: Throttled) -> &Counter {

@@ -18,7 +18,7 @@ use millrace_engine::{
 };
 
 pub(crate) use self::{
-    counters::{Refusal, ShardCounters, Throttled},
+    counters::{Bottleneck, Refusal, ShardCounters, Throttled},
     report::{Load, Report, ShardFeed, Traffic},
 };
 use crate::{
@@ -124,6 +124,11 @@ impl Recorder {
         });
     }
 
+    /// A request has waited for `time_ns` because of overload.
+    pub(crate) fn waited(&self, bottleneck: Bottleneck, time_ns: u64) {
+        self.count(|it| it.waited_us(bottleneck).add(time_ns / 1_000));
+    }
+
     /// A connection to the listener with this index is served from now on.
     pub(crate) fn connected(&self, listener: usize) {
         self.count(|it| it.opened(listener).add(1));
@@ -149,10 +154,11 @@ impl Recorder {
     ) {
         self.count(|it| it.refusals(refusal).add(1));
         let address = address.to_canonical();
+        let verb = if matches!(refusal, Refusal::Memory) { "closed" } else { "refused" };
         self.refusal_lines.borrow_mut().log(
             Duration::from_nanos(now_ns),
             Level::Warn,
-            format_args!("refused a connection from {address}: {reason}"),
+            format_args!("{verb} a connection from {address}: {reason}"),
         );
     }
 }

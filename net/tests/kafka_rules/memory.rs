@@ -11,7 +11,7 @@ use millrace_engine::{
 };
 use millrace_net::{
     limits::{
-        DESCRIBED_BYTES_MAX, LONG_FRAMES_BYTES_PER_SHARD, QUEUED_BYTES_PER_SHARD,
+        BEGUN_BYTES_PER_SHARD, DESCRIBED_BYTES_MAX, QUEUED_BYTES_PER_SHARD,
         RECORDS_NAMED_PER_PRODUCE,
     },
     wire::{
@@ -199,14 +199,14 @@ fn errors(link: &Connection) -> Vec<ErrorCode> {
 /// Two that are more than the bound together: the unit tests of connections show that it holds, and
 /// this one what clients see of it.
 #[test]
-fn a_long_request_is_refused_as_a_whole_and_one_always_fits() {
+fn requests_that_exceed_the_memory_together_take_turns() {
     send_two_long_requests("lz4");
 }
 
 /// The slow codec makes it likely that the second request arrives during the first.
 #[test]
 #[ignore = "long: compresses more than 100 MB with gzip"]
-fn a_long_request_is_refused_as_a_whole_while_another_is_compressed() {
+fn a_long_request_waits_while_another_is_compressed() {
     send_two_long_requests("gzip");
 }
 
@@ -218,24 +218,14 @@ fn send_two_long_requests(codec: &str) {
     let _other_shard = rig.connect();
     let second = rig.connect();
     // Two of these are more than the bound.
-    let count = LONG_FRAMES_BYTES_PER_SHARD / BATCH_BYTES / 2 + 5;
+    let count = BEGUN_BYTES_PER_SHARD / BATCH_BYTES / 2 + 5;
     let records = Chain::from(Slice::copy_of(&batch_of(&noise(BATCH_BYTES))));
     let partitions = vec![PartitionProduceData { index: 0, records }; count];
     let sent = [&first, &second].map(|link| try_produce(link, "packed", &partitions));
     assert_eq!(sent, [true; 2]);
-    // Whether the second is there before the first is done, and is refused, is not up to this test.
-    let answers = [&first, &second].map(errors);
-    for errors in &answers {
-        assert!(errors.iter().all(|error| *error == errors[0]), "all or none: {errors:?}");
+    for link in [&first, &second] {
+        assert_eq!(errors(link), vec![ErrorCode::None; count]);
     }
-    let codes = answers.map(|errors| errors[0]);
-    assert!(codes.contains(&ErrorCode::None), "one alone fits: {codes:?}");
-    let may_be = [ErrorCode::None, ErrorCode::KafkaStorageError];
-    assert!(codes.iter().all(|code| may_be.contains(code)), "{codes:?}");
-    // Sent again, it finds room.
-    let link = rig.connect();
-    assert!(try_produce(&link, "packed", &partitions[..10]));
-    assert_eq!(errors(&link), vec![ErrorCode::None; 10]);
 }
 
 /// A batch longer than all buffers waited for memory that never came, and its partition behind it.

@@ -11,6 +11,7 @@ mod peer;
 mod poller;
 mod splice;
 mod stream;
+mod tcp;
 
 pub(super) use self::listener::Acceptors;
 pub use self::{

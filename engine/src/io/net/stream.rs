@@ -2,8 +2,9 @@
 //!
 //! Receiving is a multishot operation that fills lent buffers while the owner reads behind it; it
 //! stops when the owner falls too far behind, and starts again when half of that is read. What an
-//! owner that cannot go on takes out of the buffers still counts as unread. Sending takes a chain
-//! and is done when the kernel has all of it.
+//! owner that cannot go on takes out of the buffers still counts as unread. An owner that is
+//! short of memory stops that operation, and reads chosen amounts into its own buffers. Sending
+//! takes a chain and is done when the kernel has all of it.
 
 use std::{
     cell::{Cell, RefCell},
@@ -12,7 +13,7 @@ use std::{
     future::poll_fn,
     io,
     net::SocketAddr,
-    os::fd::{AsFd, OwnedFd},
+    os::fd::{AsFd, BorrowedFd, OwnedFd},
     rc::Rc,
     sync::Arc,
     task::{Context, Poll, Waker},
@@ -21,7 +22,7 @@ use std::{
 use super::{Accepted, splice::Piece};
 use crate::{
     io::{
-        buf::{Chain, Slice},
+        buf::{Chain, Slice, TailBuf},
         local::Local,
         ring::{Key, Ring, Sink},
         sys,
@@ -82,6 +83,44 @@ impl Stream {
     #[must_use]
     pub fn has_unread(&self) -> bool {
         !self.socket.receive.borrow().pieces.is_empty()
+    }
+
+    /// Completes when [`Stream::take_unread`] would find any. It is for the task that receives.
+    pub async fn until_unread(&self) {
+        self.socket.until(|receive| !receive.pieces.is_empty()).await;
+    }
+
+    /// Leaves further bytes in the socket until the next [`Stream::recv`]. Those that are on their
+    /// way still arrive. Returns whether it was reading ahead.
+    pub fn stop_reading_ahead(&self) -> bool {
+        let mut receive = self.socket.receive.borrow_mut();
+        let was_stopped = std::mem::replace(&mut receive.is_stopped, true);
+        self.socket.steer(&mut receive);
+        !was_stopped
+    }
+
+    /// Stops reading ahead, and returns the next bytes that were read ahead. After the last of
+    /// them, it returns `None` once [`Stream::try_recv`] may find something.
+    pub async fn drain(&self) -> io::Result<Option<Slice>> {
+        self.stop_reading_ahead();
+        self.socket.until(|it| !it.pieces.is_empty() || it.mode == Mode::Idle).await;
+        let piece = self.socket.receive.borrow_mut().read();
+        if piece.is_none() {
+            self.socket.ring.poll_socket(&self.socket.fd, libc::POLLIN).await.0?;
+        }
+        Ok(piece)
+    }
+
+    /// Appends up to `length` bytes to `buffer` without waiting. 0 is the end of the stream. Panics
+    /// unless [`Stream::drain`] has returned `None` since the last [`Stream::recv`].
+    pub fn try_recv(&self, buffer: &mut TailBuf, length: usize) -> io::Result<usize> {
+        let receive = self.socket.receive.borrow();
+        assert!(receive.mode == Mode::Idle && receive.pieces.is_empty(), "bytes keep their order");
+        sys::receive_at_most(self.descriptor(), buffer, length, libc::MSG_DONTWAIT)
+    }
+
+    pub(super) fn descriptor(&self) -> BorrowedFd<'_> {
+        self.socket.fd.as_fd()
     }
 
     /// Sends all of `bytes`; done when the kernel has them. One task sends at a time.
@@ -197,6 +236,8 @@ struct Receive {
     end: Option<End>,
     waker: Option<Waker>,
     closed: bool,
+    /// See [`Stream::stop_reading_ahead`].
+    is_stopped: bool,
 }
 
 /// What the receive operation is doing.
@@ -219,7 +260,8 @@ enum End {
 
 impl Receive {
     fn is_over(&self, share: usize) -> bool {
-        self.unread_bytes >= UNREAD_BYTES_MAX / share
+        self.is_stopped
+            || self.unread_bytes >= UNREAD_BYTES_MAX / share
             || self.pieces.len() + self.taken_unread.0 >= RECEIVED_PIECES_PER_CONNECTION / share
     }
 
@@ -243,6 +285,7 @@ impl Socket {
     fn poll_receive(self: &Rc<Self>, cx: &mut Context<'_>) -> Poll<io::Result<Option<Slice>>> {
         let mut receive = self.receive.borrow_mut();
         let piece = receive.read();
+        receive.is_stopped = false;
         if receive.mode == Mode::Idle && receive.end.is_none() && !receive.is_over(2) {
             self.arm(&mut receive);
         }
@@ -257,6 +300,18 @@ impl Socket {
                 Poll::Pending
             }
         }
+    }
+
+    async fn until(&self, holds: impl Fn(&Receive) -> bool) {
+        poll_fn(|cx| {
+            let mut receive = self.receive.borrow_mut();
+            if holds(&receive) {
+                return Poll::Ready(());
+            }
+            receive.waker = Some(cx.waker().clone());
+            Poll::Pending
+        })
+        .await;
     }
 
     fn arm(self: &Rc<Self>, receive: &mut Receive) {
@@ -331,6 +386,7 @@ impl Socket {
                 receive.mode = Mode::Stopping;
                 self.ring.cancel(key);
             }
+            Mode::Starved if receive.is_stopped => receive.mode = Mode::Idle,
             Mode::Idle if receive.end.is_none() && !receive.is_over(2) => self.arm(receive),
             _ => {}
         }

@@ -12,7 +12,8 @@ use crate::{
     error::Error,
     io::{Env, buf::Chain},
     limits::{
-        OVERDRAFT_BATCH_SHARE, OVERDRAFT_TAIL_SHARE, TAIL_CHUNK_MAX_BYTES, UNWRITTEN_PER_LOG_BYTES,
+        OVERDRAFT_BATCH_SHARE, OVERDRAFT_TAIL_SHARE, QUIET_LOG_UNWRITTEN_BYTES, TAIL_BUDGET_SHARE,
+        TAIL_CHUNK_MAX_BYTES, UNWRITTEN_PER_LOG_BYTES,
     },
     log::{
         producers::SequenceCheck,
@@ -185,6 +186,9 @@ pub(super) fn reserve<E: Env>(
     if waiting > 0 && waiting + size as u64 > UNWRITTEN_PER_LOG_BYTES as u64 {
         return Err(AppendError::Busy);
     }
+    if must_leave_buffers(shared, waiting + size as u64) {
+        return Err(AppendError::Busy);
+    }
     let roll = is_roll_due(state, header, now_ms);
     if !state.tail.reserve(&shared.pool, size, overdraft_bytes(shared, size), roll, now_ms) {
         return Err(AppendError::Busy);
@@ -195,6 +199,14 @@ pub(super) fn reserve<E: Env>(
         state.active().guard = guard;
     }
     Ok(())
+}
+
+/// Whether an append must wait, so that a slow disk leaves buffers for readers and compaction. A
+/// quiet log, which then has few `unwritten_bytes`, may go on.
+fn must_leave_buffers<E: Env>(shared: &Shared<E>, unwritten_bytes: u64) -> bool {
+    unwritten_bytes > QUIET_LOG_UNWRITTEN_BYTES
+        && shared.volume.tail_budget().is_exceeded()
+        && shared.pool.in_use_bytes() > shared.pool.budget_bytes() / TAIL_BUDGET_SHARE
 }
 
 /// By how much a batch of `bytes` may exceed the pool's budget while it is copied into the tail.

@@ -44,8 +44,8 @@ impl<E: Env> Shard<E> {
         let Some(room) = self.ask(owner, RoomFor(partition)).await else { return true };
         let mut credit = stalls.credit(owner);
         credit.limit = counted + room.unasked;
-        let is_alone = room.is_empty && credit.sent == counted;
-        let fits = is_alone || credit.sent + cost(bytes) <= counted + room.asked;
+        // The size does not matter, or small batches would starve large ones.
+        let fits = credit.sent < counted + room.asked;
         credit.sent += if fits { cost(bytes) } else { 0 };
         fits
     }

@@ -24,7 +24,8 @@ impl<E: Env> Shard<E> {
     /// Appends a checked batch on the owning shard. Completes when the batch has its place in the
     /// partition's order (appended here, or queued to its owner). The slot is fulfilled at the
     /// append for `acks=0`, once the batch is below the high watermark for `acks=all` on a
-    /// replicated partition, and otherwise once it is below `ack_end`.
+    /// replicated partition, and otherwise once it is below `ack_end`. The caller bounds the memory
+    /// of waiting batches with [`Shard::has_credit`].
     pub async fn produce(
         &self,
         partition: TopicPartition,

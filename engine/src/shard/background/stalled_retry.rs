@@ -6,13 +6,18 @@ impl<E: Env> Shard<E> {
     /// Batches that found no memory are tried again until they find some: memory comes back with
     /// the flushes and reads of any partition, so a short timer is the simplest fair signal.
     pub(in crate::shard) async fn run_unstall(self) {
+        let stalls = self.inner.partitions.stalls();
         loop {
-            self.inner.partitions.stalls().wait().await;
+            stalls.wait().await;
             self.env().sleep(limits::STALLED_RETRY).await;
-            // A partition that stalls again adds itself to the next list.
-            for id in self.inner.partitions.stalls().take() {
+            for (id, count) in stalls.oldest_first().zip(1_usize..) {
+                // A partition that stalls again adds itself to the next list.
+                stalls.remove(id);
                 if let Some(partition) = self.find(id) {
                     partition.unstall();
+                }
+                if count.is_multiple_of(limits::STALLED_RETRIES_AT_A_TIME) {
+                    self.env().yield_now().await;
                 }
             }
         }

@@ -112,9 +112,13 @@ impl<E: Env> Postbox<E> {
         }
     }
 
+    /// The number of shards, including this one.
+    pub(in crate::shard) fn shards(&self) -> usize {
+        self.outbox.borrow().len()
+    }
+
     fn others(&self) -> impl Iterator<Item = ShardId> {
-        let count = self.outbox.borrow().len();
-        (0..).map(ShardId).take(count).filter(|other| *other != self.id)
+        (0..).map(ShardId).take(self.shards()).filter(|other| *other != self.id)
     }
 
     pub(in crate::shard) fn count_hop(&self) {

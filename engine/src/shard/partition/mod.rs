@@ -334,16 +334,19 @@ impl<E: Env> Partition<E> {
         None
     }
 
-    /// Queues a batch after the stalled ones, or refuses it if they use too much memory.
+    /// Queues a batch after the stalled ones.
     fn stall(&self, mut wanted: Wanted) {
-        wanted.batch.payload = stalled::compact(wanted.batch.payload);
-        match self.table.stalls().memory().reserve(&wanted.batch.payload) {
-            Some(reserved) => {
-                self.stalled.borrow_mut().push_back((wanted, reserved));
-                self.table.stalls().retry_later(self.id);
-            }
-            None => self.refuse(wanted, Failure::Full),
+        let stalls = self.table.stalls();
+        // A coordinator waits for no credit, so its batches would pile up behind a hung disk.
+        let is_overdrawn = stalls.memory().bytes() > self.context().pool().full_budget_bytes();
+        if is_overdrawn && matches!(wanted.reply, ProduceReply::Then(_)) {
+            return self.refuse(wanted, Failure::Full);
         }
+        wanted.batch.payload = stalled::compact(wanted.batch.payload);
+        let reserved = stalls.memory().reserve(&wanted.batch.payload);
+        let mut stalled = self.stalled.borrow_mut();
+        stalled.push_back((wanted, reserved));
+        stalls.retry_later(self.id, &stalled[0].1);
     }
 
     fn appended(&self, appended: Appended, acks: i8, reply: ProduceReply) {
@@ -398,7 +401,9 @@ impl<E: Env> Partition<E> {
         if has_records && self.has_follower_fetching {
             self.wake_feeds();
         }
-        self.retry_stalled();
+        if !self.table.stalls().has_others(self.id) {
+            self.retry_stalled();
+        }
     }
 
     fn answer_up_to(&self, waiters: &Waiters, reached: Offset) {
@@ -414,8 +419,8 @@ impl<E: Env> Partition<E> {
         loop {
             let Some((wanted, reserved)) = self.stalled.borrow_mut().pop_front() else { return };
             if let Some(wanted) = self.append(wanted) {
-                self.stalled.borrow_mut().push_front((wanted, reserved));
-                return self.table.stalls().retry_later(self.id);
+                self.table.stalls().retry_later(self.id, &reserved);
+                return self.stalled.borrow_mut().push_front((wanted, reserved));
             }
         }
     }

@@ -1,12 +1,11 @@
 //! Backpressure: the memory budget for batches that wait because their logs cannot take them yet.
 //!
-//! A batch counts until it is appended or refused, even if its connection has closed. Invariant:
-//! batches beyond the budget are refused, so a slow disk delays producers but does not exhaust the
-//! broker's memory.
+//! A batch counts until it is appended or refused, even if its connection has closed. Producers
+//! wait for credit before they send a batch, so the partition refuses none for lack of memory.
 
 use std::{
     cell::{Cell, RefCell, RefMut},
-    collections::BTreeSet,
+    collections::BTreeMap,
     rc::Rc,
 };
 
@@ -20,8 +19,11 @@ use crate::{
 /// The stalled batches of one shard: their memory, and the partitions that must retry.
 pub(in crate::shard) struct Stalls {
     memory: StalledMemory,
-    /// They are sorted, so that a simulation is repeatable.
-    partitions: RefCell<BTreeSet<TopicPartition>>,
+    bound_bytes: u64,
+    /// The shards that send batches to this one, including itself.
+    senders: u64,
+    /// Each with the number of its oldest batch.
+    partitions: RefCell<BTreeMap<TopicPartition, u64>>,
     added: Signal,
     /// What this shard may send to each shard.
     credits: RefCell<Vec<Credit>>,
@@ -34,34 +36,37 @@ pub(in crate::shard) struct Credit {
     pub(in crate::shard) limit: u64,
 }
 
-/// How many more bytes of batches a shard can take.
+/// How many more bytes of batches one sender may send to a shard.
 pub(in crate::shard) struct Room {
-    /// For the partition that was asked about.
+    /// For the partition that was asked about. The last batch may exceed it.
     pub(in crate::shard) asked: u64,
-    /// For any partition. Other shards get the same, so it is only a part of the free memory.
+    /// For any partition.
     pub(in crate::shard) unasked: u64,
-    /// Whether no batch waits, so that one of any size fits.
-    pub(in crate::shard) is_empty: bool,
 }
 
 impl Stalls {
-    pub(super) fn new(bound_bytes: usize) -> Self {
-        let (partitions, added, credits) = Default::default();
-        Self { memory: StalledMemory::new(bound_bytes), partitions, added, credits }
+    pub(super) fn new(bound_bytes: usize, shards: usize) -> Self {
+        let (memory, partitions, added, credits) = Default::default();
+        let (bound_bytes, senders) = (bound_bytes as u64, shards as u64);
+        Self { memory, bound_bytes, senders, partitions, added, credits }
     }
 
     /// Partitions that are stalled already get half of the budget, so that they hold up no others.
     pub(in crate::shard) fn room(&self, partition: TopicPartition) -> Room {
-        let (bound, held) = (self.memory.bound_bytes as u64, self.memory.sum_bytes.get() as u64);
-        let is_stalled = self.partitions.borrow().contains(&partition);
+        let (bound, held) = (self.bound_bytes, self.memory.bytes() as u64);
+        let is_stalled = self.partitions.borrow().contains_key(&partition);
         let asked = if is_stalled { bound / 2 } else { bound / 4 * 3 }.saturating_sub(held);
-        Room { asked, unasked: (bound / 2).saturating_sub(held) / 2, is_empty: held == 0 }
+        Room { asked: asked / self.senders, unasked: self.unasked(held) }
+    }
+
+    fn unasked(&self, held_bytes: u64) -> u64 {
+        (self.bound_bytes / 2).saturating_sub(held_bytes) / 2 / self.senders
     }
 
     pub(in crate::shard) fn credit(&self, owner: ShardId) -> RefMut<'_, Credit> {
         let (mut credits, at) = (self.credits.borrow_mut(), usize::from(owner.0));
         if credits.len() <= at {
-            credits.resize(at + 1, Credit { sent: 0, limit: self.memory.bound_bytes as u64 / 4 });
+            credits.resize(at + 1, Credit { sent: 0, limit: self.unasked(0) });
         }
         RefMut::map(credits, |credits| &mut credits[at])
     }
@@ -71,9 +76,14 @@ impl Stalls {
     }
 
     /// Schedules a retry of the stalled batches of `partition`.
-    pub(super) fn retry_later(&self, partition: TopicPartition) {
-        self.partitions.borrow_mut().insert(partition);
+    pub(super) fn retry_later(&self, partition: TopicPartition, oldest: &Reserved) {
+        self.partitions.borrow_mut().insert(partition, oldest.number);
         self.added.fire();
+    }
+
+    /// Whether other partitions may wait for the memory that `partition` frees.
+    pub(super) fn has_others(&self, partition: TopicPartition) -> bool {
+        self.partitions.borrow().keys().any(|other| *other != partition)
     }
 
     /// Completes when a retry has been scheduled since the last call.
@@ -82,43 +92,44 @@ impl Stalls {
         self.added.rearm();
     }
 
-    /// Takes the partitions that must retry.
-    pub(in crate::shard) fn take(&self) -> BTreeSet<TopicPartition> {
-        self.partitions.take()
+    /// The partitions that must retry, starting with the one that has waited longest.
+    pub(in crate::shard) fn oldest_first(&self) -> impl Iterator<Item = TopicPartition> + use<> {
+        let partitions = self.partitions.borrow();
+        let by_age: BTreeMap<_, _> = partitions.iter().map(|(id, oldest)| (*oldest, *id)).collect();
+        by_age.into_values()
+    }
+
+    /// Takes a partition off the list before its retry.
+    pub(in crate::shard) fn remove(&self, partition: TopicPartition) {
+        self.partitions.borrow_mut().remove(&partition);
     }
 }
 
 /// What those batches hold together.
+#[derive(Default)]
 pub(in crate::shard) struct StalledMemory {
     sum_bytes: Rc<Cell<usize>>,
-    bound_bytes: usize,
+    last_number: Cell<u64>,
 }
 
 /// The part of one batch, until it is dropped.
 pub(in crate::shard) struct Reserved {
     sum_bytes: Rc<Cell<usize>>,
     bytes: usize,
+    /// Batches are numbered in the order in which they begin to wait.
+    number: u64,
 }
 
 impl StalledMemory {
-    /// Batches of up to `bound_bytes` together, or one alone of any size.
-    pub(in crate::shard) fn new(bound_bytes: usize) -> Self {
-        Self { sum_bytes: Rc::default(), bound_bytes }
-    }
-
-    /// Reserves the memory that `payload` keeps from other uses, and a little for what goes with
-    /// it; `None` where others hold too much. A batch alone may be of any size: it was accepted.
-    pub(in crate::shard) fn reserve(&self, payload: &Chain) -> Option<Reserved> {
+    /// Counts the memory that `payload` keeps from other uses, and a little for what goes with it.
+    pub(in crate::shard) fn reserve(&self, payload: &Chain) -> Reserved {
         let bytes = payload.pinned_bytes() + BESIDE_BYTES;
-        let held = self.sum_bytes.get();
-        (held == 0 || held + bytes <= self.bound_bytes).then(|| {
-            self.sum_bytes.set(held + bytes);
-            Reserved { sum_bytes: self.sum_bytes.clone(), bytes }
-        })
+        self.sum_bytes.update(|sum| sum + bytes);
+        self.last_number.update(|last| last + 1);
+        Reserved { sum_bytes: self.sum_bytes.clone(), bytes, number: self.last_number.get() }
     }
 
     /// Bytes held now.
-    #[cfg(test)]
     pub(in crate::shard) fn bytes(&self) -> usize {
         self.sum_bytes.get()
     }
@@ -152,23 +163,6 @@ pub(in crate::shard) fn compact(payload: Chain) -> Chain {
 mod tests {
     use super::*;
     use crate::io::buf::Slice;
-
-    fn payload(bytes: usize) -> Chain {
-        Chain::from(Slice::copy_of(&vec![7; bytes]))
-    }
-
-    #[test]
-    fn one_batch_always_fits_and_many_only_within_the_bound() {
-        let memory = StalledMemory::new(100_000);
-        drop(memory.reserve(&payload(1_000_000)).expect("it is alone"));
-        let first = memory.reserve(&payload(40_000)).expect("within the bound");
-        let second = memory.reserve(&payload(40_000)).expect("within the bound");
-        assert!(memory.reserve(&payload(40_000)).is_none());
-        drop(first);
-        drop(memory.reserve(&payload(40_000)).expect("there is room again"));
-        drop(second);
-        assert_eq!(memory.bytes(), 0);
-    }
 
     /// Batches of a hundred bytes could each keep a block of 64 KiB, counted as a hundred bytes.
     #[test]

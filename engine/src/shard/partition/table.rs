@@ -40,8 +40,8 @@ pub(in crate::shard) struct Table<E: Env> {
 
 impl<E: Env> Table<E> {
     pub(in crate::shard) fn new(context: Rc<Context<E>>) -> Rc<Self> {
-        // Batches beyond this bound are refused, so a memory limit does not lower it.
-        let stalls = Stalls::new(context.pool().full_budget_bytes() / crate::limits::STALLED_SHARE);
+        let bound_bytes = context.pool().budget_bytes() / crate::limits::STALLED_SHARE;
+        let stalls = Stalls::new(bound_bytes, context.postbox().shards());
         let (open, is_closed, logs_in_change, watches, deleted_topics) = Default::default();
         Rc::new_cyclic(|table: &Weak<Self>| {
             let remote = RemoteShared::new(context.clone(), table.clone());

@@ -226,10 +226,7 @@ impl<E: Env> Partition<E> {
     fn wait_for_coordinator(&self, mut wanted: Wanted, claim: Claim) {
         let producer = producer_of(&wanted.batch.header);
         wanted.batch.payload = stalled::compact(wanted.batch.payload);
-        let Some(reserved) = self.table.stalls().memory().reserve(&wanted.batch.payload) else {
-            self.producers.borrow_mut().forget_refused(producer.id);
-            return self.refuse(wanted, Failure::Full);
-        };
+        let reserved = self.table.stalls().memory().reserve(&wanted.batch.payload);
         let is_first = self.with_producer(producer.id, |entry| {
             entry.waiting.push_back((wanted, reserved));
             entry.waiting.len() == 1

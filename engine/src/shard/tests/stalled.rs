@@ -1,4 +1,4 @@
-//! Batches that find no room: how many may wait, in which order, and what becomes of the others.
+//! Batches that find no room: how many may wait, and in which order.
 
 use super::{failure::Failure, *};
 use crate::{
@@ -55,19 +55,16 @@ fn batches_that_find_no_room_are_bounded_and_keep_their_order() {
                 hoard.extend(std::iter::from_fn(|| shard.pool().take(class)));
             }
             let most = shard.pool().budget_bytes() / limits::STALLED_SHARE / BATCH_BYTES;
-            let mut joins = Vec::new();
-            for _ in 0..most + 20 {
-                joins.push(produce(&shard, partition).await);
-            }
             let mut waiting = Vec::new();
-            for join in joins {
-                if poll_once(join.settled()) {
-                    assert_eq!(answer(join).await, Err(Failure::Full), "not appended");
-                } else {
-                    waiting.push(join);
-                }
+            while waiting.len() < most + 20 && shard.ask_for_credit(partition, BATCH_BYTES).await {
+                waiting.push(produce(&shard, partition).await);
             }
-            assert!((most / 2..=most).contains(&waiting.len()), "{} of {most}", waiting.len());
+            assert!(!waiting.iter().any(|join| poll_once(join.settled())), "none is refused");
+            assert!(
+                (most / 3..=most / 2 + 1).contains(&waiting.len()),
+                "{} of {most}",
+                waiting.len()
+            );
             drop(hoard);
             for (offset, join) in (0_i64..).zip(waiting) {
                 assert_eq!(answer(join).await, Ok(offset), "in the order in which they came");

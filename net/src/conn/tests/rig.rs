@@ -111,6 +111,7 @@ async fn broker(context: ShardContext<ShardMessage>, start: Start) -> Broker {
         settings,
         encoder: RefCell::new(Encoder::for_answers(Pool::new(1 << 20))),
         long_frames: Semaphore::new(LONG_FRAMES_BYTES),
+        disk_queues: crate::handler::DiskQueues::default(),
         decoded: DecodedRequests::default(),
         listeners: vec![Arc::default()],
         logins: LoginTurns::default(),

@@ -18,7 +18,7 @@ use millrace_engine::{
 };
 
 use super::{
-    decode_budget::DecodedRequests, login_turns::LoginTurns, nodes::Nodes,
+    decode_budget::DecodedRequests, disk_queues::DiskQueues, login_turns::LoginTurns, nodes::Nodes,
     producer_ids::ProducerIds, quota_charge::Throttle, retried_batches::RetriedBatches,
     semaphore::Semaphore, telemetry::ConnectionTelemetry, unrouted_batches::UnroutedBatches,
 };
@@ -50,10 +50,11 @@ pub struct Broker {
     /// Builds every answer of this shard, out of a pool of its own: an answer must not wait for
     /// the memory that it would free.
     pub encoder: RefCell<Encoder>,
-    /// Memory of the Produce requests that wait for long work, in bytes. Few threads do such work,
-    /// so without a bound every connection could keep a frame of the largest size outside its
-    /// buffers.
+    /// The bytes of produced batches at the compute pool. The bound keeps its queue short for
+    /// logins, group assignments and compaction.
     pub long_frames: Semaphore,
+    /// The produced batches that wait for a disk.
+    pub(crate) disk_queues: DiskQueues,
     /// Memory of the requests that are decoded and not yet answered.
     pub decoded: DecodedRequests,
     /// One permit for building a large response about settings or groups. Nothing accounts for its

@@ -5,6 +5,7 @@ pub(super) mod cluster;
 pub(super) mod context;
 mod dead_letter_topics;
 pub(super) mod decode_budget;
+pub(super) mod disk_queues;
 pub(super) mod duplicates;
 pub mod errors;
 pub(super) mod fan_out;

@@ -120,6 +120,17 @@ impl QuotaCharge {
         }
     }
 
+    /// The most that the client with this header may produce at once, if it has a quota for that.
+    pub(crate) fn producer_burst(
+        broker: &Broker,
+        peer: &Peer,
+        header: &ApiHeader<'_>,
+    ) -> Option<usize> {
+        let client_id = header.client_id.as_deref().unwrap_or_default();
+        let account = broker.shard.account(Key::ProducerByteRate, peer.user(), client_id)?;
+        Some(whole(broker.shard.burst(&account)))
+    }
+
     /// Runs `work`, and measures its CPU time if the client has a quota for it.
     pub async fn measure<F: Future + ?Sized>(
         &self,

@@ -1,11 +1,11 @@
 //! A weighted semaphore for the tasks of one shard, used for memory budgets and concurrency limits.
 //!
-//! Waiters are served first in, first out. A request larger than the capacity is granted when no
-//! other permit is held.
+//! Waiters are served first in, first out, or by self-clocked fair queueing. A request larger than
+//! the capacity is granted when no other permit is held.
 
 use std::{
     cell::{Cell, RefCell},
-    collections::VecDeque,
+    collections::BTreeMap,
     rc::Rc,
 };
 
@@ -19,9 +19,15 @@ pub struct Semaphore {
 struct Inner {
     bound: usize,
     held: Cell<usize>,
-    /// One signal for each waiter, in arrival order.
-    waiting: RefCell<VecDeque<Rc<Signal>>>,
+    /// One signal for each waiter, in the order of service.
+    waiting: RefCell<BTreeMap<Rank, Rc<Signal>>>,
+    /// The virtual finish time of the waiter that was served last.
+    clock: Cell<u64>,
+    arrivals: Cell<u64>,
 }
+
+/// A waiter's virtual finish time and its number of arrival.
+type Rank = (u64, u64);
 
 /// An acquired amount, released on drop.
 pub struct Permit {
@@ -33,8 +39,8 @@ impl Semaphore {
     /// A semaphore with the capacity `bound`.
     #[must_use]
     pub fn new(bound: usize) -> Self {
-        let (held, waiting) = (Cell::new(0), RefCell::default());
-        Self { inner: Rc::new(Inner { bound, held, waiting }) }
+        let (held, waiting, clock, arrivals) = Default::default();
+        Self { inner: Rc::new(Inner { bound, held, waiting, clock, arrivals }) }
     }
 
     /// Acquires `amount` without waiting. `None` if it does not fit or other tasks are waiting.
@@ -46,14 +52,30 @@ impl Semaphore {
 
     /// Waits until `amount` fits and all earlier waiters are served.
     pub async fn acquire(&self, amount: usize) -> Permit {
+        self.acquire_fairly(amount, 0).await
+    }
+
+    /// The sum of the permits.
+    pub(crate) fn held(&self) -> usize {
+        self.inner.held.get()
+    }
+
+    pub(crate) fn has_waiters(&self) -> bool {
+        !self.inner.waiting.borrow().is_empty()
+    }
+
+    /// As [`Semaphore::acquire`], but tasks that keep asking get equal sums of `cost`, and not
+    /// equal numbers of turns. A cheap request waits less, and an expensive one still gets a turn.
+    pub(crate) async fn acquire_fairly(&self, amount: usize, cost: usize) -> Permit {
         if let Some(permit) = self.try_acquire(amount) {
             return permit;
         }
-        let waiter = Waiter::last(&self.inner);
+        let waiter = Waiter::new(&self.inner, cost);
         while !(waiter.is_first() && self.inner.has_capacity(amount)) {
             waiter.signal.rearm();
             waiter.signal.wait().await;
         }
+        self.inner.clock.set(waiter.rank.0);
         // Acquire before leaving the queue, so that the next waiter sees what is left.
         self.inner.take(amount)
     }
@@ -71,7 +93,7 @@ impl Inner {
     }
 
     fn wake_first(&self) {
-        if let Some(first) = self.waiting.borrow().front() {
+        if let Some((_, first)) = self.waiting.borrow().first_key_value() {
             first.fire();
         }
     }
@@ -97,24 +119,27 @@ impl Drop for Permit {
 struct Waiter<'a> {
     semaphore: &'a Inner,
     signal: Rc<Signal>,
+    rank: Rank,
 }
 
 impl<'a> Waiter<'a> {
-    fn last(semaphore: &'a Inner) -> Self {
+    fn new(semaphore: &'a Inner, cost: usize) -> Self {
+        semaphore.arrivals.update(|count| count + 1);
+        let rank = (semaphore.clock.get().saturating_add(cost as u64), semaphore.arrivals.get());
         let signal = Rc::<Signal>::default();
-        semaphore.waiting.borrow_mut().push_back(signal.clone());
-        Self { semaphore, signal }
+        semaphore.waiting.borrow_mut().insert(rank, signal.clone());
+        Self { semaphore, signal, rank }
     }
 
     fn is_first(&self) -> bool {
         let waiting = self.semaphore.waiting.borrow();
-        waiting.front().is_some_and(|first| Rc::ptr_eq(first, &self.signal))
+        waiting.keys().next() == Some(&self.rank)
     }
 }
 
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
-        self.semaphore.waiting.borrow_mut().retain(|one| !Rc::ptr_eq(one, &self.signal));
+        self.semaphore.waiting.borrow_mut().remove(&self.rank);
         self.semaphore.wake_first();
     }
 }
@@ -137,6 +162,25 @@ mod tests {
 
     fn semaphore() -> Semaphore {
         Semaphore::new(2 * HALF)
+    }
+
+    #[test]
+    fn cheap_requests_overtake_an_expensive_one_until_they_have_cost_as_much() {
+        let (semaphore, mut context) = (Semaphore::new(1), Context::from_waker(Waker::noop()));
+        let mut held = semaphore.try_acquire(1);
+        let mut expensive = pin!(semaphore.acquire_fairly(1, 1_000));
+        assert!(expensive.as_mut().poll(&mut context).is_pending());
+        let overtaken = (0..100).take_while(|_| {
+            let mut cheap = pin!(semaphore.acquire_fairly(1, 100));
+            assert!(cheap.as_mut().poll(&mut context).is_pending());
+            held = None;
+            if let Poll::Ready(permit) = cheap.poll(&mut context) {
+                held = Some(permit);
+            }
+            held.is_some()
+        });
+        assert_eq!(overtaken.count(), 9);
+        assert!(expensive.poll(&mut context).is_ready());
     }
 
     /// Counts how often it is woken.

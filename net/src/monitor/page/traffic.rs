@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     monitor::{collector::Collector, view::View},
-    recorder::{Refusal, Throttled, Traffic},
+    recorder::{Bottleneck, Refusal, Throttled, Traffic},
     wire::{ApiId, ErrorCode, SERVED_APIS},
 };
 
@@ -85,6 +85,12 @@ pub(super) fn requests(page: &mut Page, collector: &Collector) {
         (label("api", name), time_ms as f64 / 1e3)
     });
     page.each("millrace_throttle_seconds_total", "Throttle time of these requests.", series);
+    let series = Bottleneck::ALL.map(|(bottleneck, name)| {
+        let time_us = collector.sum(|shard| shard.feed.counters.waited_us(bottleneck).get());
+        (label("reason", name), time_us as f64 / 1e6)
+    });
+    let help = "Time that requests have waited because the broker is overloaded.";
+    page.each("millrace_backpressure_seconds_total", help, series);
 }
 
 pub(super) fn connections(page: &mut Page, view: &View<'_>) {

@@ -8,7 +8,7 @@ use std::{
     rc::{Rc, Weak},
 };
 
-use crate::{io::Env, log::state::Shared};
+use crate::{io::Env, limits::EVICTION_MISSES_MAX, log::state::Shared};
 
 /// A log, and the bytes of the chunks that one of its appends opened.
 type Entry<E> = (Weak<Shared<E>>, usize);
@@ -49,10 +49,10 @@ impl<E: Env> TailBudget<E> {
 
     /// Visits each chunk at most once, while `wanted` holds for the bytes freed so far.
     fn evict_while(&self, wanted: impl Fn(usize) -> bool) {
-        let mut freed = 0;
+        let (mut freed, mut misses) = (0, 0);
         let candidates = self.chunks.borrow().len();
         for _ in 0..candidates {
-            if !wanted(freed) {
+            if !wanted(freed) || misses == EVICTION_MISSES_MAX {
                 return;
             }
             let Some((log, chunk_bytes)) = self.pop() else { return };
@@ -62,6 +62,9 @@ impl<E: Env> TailBudget<E> {
             let owed = chunk_bytes.saturating_sub(given_back);
             if owed > 0 && held >= owed {
                 self.push(&log, owed);
+                misses += 1;
+            } else {
+                misses = 0;
             }
         }
     }

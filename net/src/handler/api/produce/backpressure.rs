@@ -1,28 +1,43 @@
-//! Makes a Produce request wait while too many batches wait for a slow disk. Its connection reads
-//! nothing meanwhile, which slows the producer down.
+//! Makes a Produce request wait for the compute pool or for a slow disk. Its connection starts no
+//! other request meanwhile, which slows the producer down.
 
-use millrace_engine::{io::Clock, types::TopicPartition};
+use millrace_engine::{
+    io::{Clock, Spawn},
+    types::TopicPartition,
+};
 
-use super::FrameMemory;
-use crate::{handler::shared::Broker, limits::BACKPRESSURE_POLL};
+use crate::{handler::shared::Broker, limits::VALIDATION_BYTES_MIN, recorder::Bottleneck};
 
-/// Whether the owner of `partition` can take a batch of `bytes` by the request's deadline. `None`
-/// if the request must leave the receive buffers before it may wait.
-pub(super) async fn wait(
+/// Runs `work` on batches of `bytes` at the compute pool, when it is their turn.
+pub(super) async fn validate<T: Send + 'static>(
+    broker: &Broker,
+    bytes: usize,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    let env = broker.shard.env();
+    let since_ns = env.monotonic_ns();
+    let _turn = broker.long_frames.acquire_fairly(bytes.max(VALIDATION_BYTES_MIN), bytes).await;
+    broker.recorder.waited(Bottleneck::Validation, env.monotonic_ns() - since_ns);
+    env.run_long(work).await
+}
+
+/// Whether the owner of `partition` takes batches of `bytes` without a wait for its disk.
+pub(super) async fn is_taken_now(broker: &Broker, partition: TopicPartition, bytes: usize) -> bool {
+    !broker.disk_queues.has_queue(partition)
+        && (broker.shard.has_credit(partition, bytes)
+            || Box::pin(broker.shard.ask_for_credit(partition, bytes)).await)
+}
+
+/// Waits until the owner takes them. `false` if it hangs, or if they are not wanted any more.
+pub(super) async fn wait_for_disk(
     broker: &Broker,
     partition: TopicPartition,
     bytes: usize,
-    memory: FrameMemory,
-    deadline_ns: u64,
-) -> Option<bool> {
-    let shard = &broker.shard;
-    while !shard.ask_for_credit(partition, bytes).await {
-        let may_wait = shard.env().monotonic_ns() < deadline_ns && !shard.is_stopping();
-        match memory {
-            FrameMemory::Shared => return None,
-            FrameMemory::Own if may_wait => shard.env().sleep(BACKPRESSURE_POLL).await,
-            FrameMemory::Own | FrameMemory::Crowded => return Some(false),
-        }
-    }
-    Some(true)
+    is_wanted: &dyn Fn() -> bool,
+) -> bool {
+    let env = broker.shard.env();
+    let since_ns = env.monotonic_ns();
+    let is_taken = broker.disk_queues.wait(&broker.shard, partition, bytes, is_wanted).await;
+    broker.recorder.waited(Bottleneck::Disk, env.monotonic_ns() - since_ns);
+    is_taken
 }

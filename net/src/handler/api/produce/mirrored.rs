@@ -8,13 +8,13 @@ use std::pin::Pin;
 use millrace_engine::{
     acl::Resource,
     batch::{Accepted, MirroredBatches, Rejection, check_mirrored},
-    io::{Clock, Spawn, buf::Chain},
+    io::{Clock, buf::Chain},
     limits::{BATCH_SHARE, DECOMPRESSED_BATCH_CAP_BYTES, QUICK_RECORDS_BYTES},
     shard::{MirrorAppend, MirrorRefusal, failure::Failure},
     types::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition},
 };
 
-use super::{moved_out, time_slice::TimeSlice};
+use super::{backpressure, frame_memory::moved_out, time_slice::TimeSlice};
 use crate::{
     handler::shared::{
         Broker, Guard, Operation::ClusterAction, Peer, errors::code_of_failure, fan_out, filled,
@@ -63,35 +63,47 @@ pub(crate) async fn start(
     let report = |error| broker.report_invalid(peer, &InvalidRequest::of_frame(&frame, error));
     let (correlation_id, mut request) = request_of(&frame).map_err(report).ok()?;
     let (env, count) = (broker.shard.env(), request.partitions.len());
-    let deadline_ns =
-        env.monotonic_ns() + u64::try_from(request.timeout_ms).unwrap_or(0) * 1_000_000;
     let allowed =
         Guard::new(&broker.image(), peer, ApiId::Produce).require(ClusterAction, Resource::CLUSTER);
     let mut verdicts = match allowed {
         Ok(()) => check_quick_entries(broker, &request.partitions).await,
         Err(code) => vec![Err(failed(code, None)); count],
     };
-    let permit = (verdicts.len() < count).then(|| broker.long_frames.try_acquire(frame.len()));
-    if let Some(Some(_)) = &permit {
-        // While long work waits for its turn, the request holds no receive buffers.
+    let (frame_bytes, mut unmoved) = (frame.len(), Some(frame));
+    if let Some(frame) = unmoved.take_if(|_| verdicts.len() < count) {
+        // While the request waits, it holds no receive buffers.
         request = request_of(&moved_out(env, frame).await).ok()?.1;
         let rest = request.partitions[verdicts.len()..].to_vec();
         let checks = Checks::of(broker, DECOMPRESSED_BATCH_CAP_BYTES);
         let check = move || rest.iter().map(|entry| checks.entry(entry)).collect::<Vec<_>>();
-        verdicts.extend(env.run_long(check).await);
+        verdicts.extend(backpressure::validate(broker, frame_bytes, check).await);
     }
-    // Without a permit, too many large batches await validation. The mirror retries this error.
-    verdicts.resize(count, Err(failed(ErrorCode::KafkaStorageError, None)));
     let held_bytes = count * ENTRY_BYTES;
-    let mut started = Started { correlation_id, deadline_ns, entries: Vec::new(), held_bytes };
+    let mut started = Started { correlation_id, deadline_ns: 0, entries: Vec::new(), held_bytes };
     let mut time_slice = TimeSlice::new(env);
-    for (wanted, verdict) in request.partitions.iter().zip(verdicts) {
-        let entry = match verdict.and_then(|()| find_partition(broker, wanted)) {
+    for (index, verdict) in verdicts.into_iter().enumerate() {
+        let mut found = verdict.and_then(|()| find_partition(broker, &request.partitions[index]));
+        let bytes = request.partitions[index].records.len();
+        if let Ok(id) = found
+            && !backpressure::is_taken_now(broker, id, bytes).await
+        {
+            if let Some(frame) = unmoved.take() {
+                request = request_of(&moved_out(env, frame).await).ok()?.1;
+            }
+            let is_wanted = || keeps(started.held_bytes);
+            if !backpressure::wait_for_disk(broker, id, bytes, &is_wanted).await {
+                found = Err(failed(ErrorCode::KafkaStorageError, None));
+            }
+        }
+        let wanted = &request.partitions[index];
+        let entry = match found {
             Ok(id) => Ok(started.append(broker, id, wanted, &mut time_slice, &keeps).await?),
             Err(result) => Err(result),
         };
         started.entries.push(entry);
     }
+    let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
+    started.deadline_ns = env.monotonic_ns() + timeout_ms * 1_000_000;
     Some(started)
 }
 

@@ -7,6 +7,7 @@
 //! the disk holds no receive buffer.
 
 mod backpressure;
+mod frame_memory;
 mod metrics;
 pub(crate) mod mirrored;
 mod order;
@@ -19,11 +20,7 @@ use std::{borrow::Cow, rc::Rc, sync::Arc};
 use millrace_engine::{
     batch::{self, Accepted, Begun, Codec, Rejection, Rules},
     config::{CompressionType, TimestampType, TopicConfig},
-    io::{
-        Clock, Spawn,
-        buf::{Chain, TailBuf},
-        runtime::RealEnv,
-    },
+    io::{Clock, buf::Chain},
     limits::{BATCH_SHARE, DECOMPRESSED_BATCH_CAP_BYTES, QUICK_RECORDS_BYTES},
     meta::{PartitionState, Topic},
     shard::{Claim, ClaimedBatch, Produced, failure::Failure, join::Join},
@@ -32,6 +29,7 @@ use millrace_engine::{
 use smallvec::SmallVec;
 
 use self::{
+    frame_memory::{FrameMemory, moved_out},
     refused::{Named, Refused},
     time_slice::TimeSlice,
     topic::{StartedName, StartedTopic, explain_mirrors, find_topic, hide_gaps},
@@ -44,7 +42,7 @@ use crate::{
         leader_hints::{endpoints_of, leader_of},
         produce_timeout::ProduceTimeout,
     },
-    limits::MOVED_AT_A_TIME_BYTES,
+    limits::SHORT_RESPONSE_PARTITIONS_MAX,
     wire::{
         ApiHeader, Cursor, Decode, DecodeError, ErrorCode, Grouped, InvalidRequest, Item, List,
         Topic as WireTopic,
@@ -114,24 +112,26 @@ pub async fn start(
 ) -> Option<Started> {
     let report = |error| broker.report_invalid(peer, &InvalidRequest::of_frame(&frame, error));
     let (header, request) = request_of(&frame).map_err(report).ok()?;
-    let mut started = Started::new(broker, &header, &request);
-    if started.take_items(broker, peer, &request, FrameMemory::Shared, &keeps).await? == Taken::All
-    {
-        return Some(started);
+    let mut started = Started::new(&header, &request);
+    let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
+    let memory = FrameMemory::of(&frame);
+    if started.take_items(broker, peer, &request, memory, &keeps).await? == Taken::Part {
+        // While the request waits, it holds no receive buffers.
+        let frame = moved_out(broker.shard.env(), frame).await;
+        let (_, request) = request_of(&frame).ok()?;
+        let taken = started.take_items(broker, peer, &request, FrameMemory::Own, &keeps).await?;
+        assert!(taken == Taken::All, "nothing stops work on a frame in a place of its own");
     }
-    // Until each batch is with its owner, who counts those that have to wait for room.
-    let Some(_permit) = broker.long_frames.try_acquire(frame.len()) else {
-        let taken =
-            started.take_items(broker, peer, &request, FrameMemory::Crowded, &keeps).await?;
-        assert!(taken == Taken::All, "what would stop there is refused");
-        return Some(started);
-    };
-    // While long work waits for its turn, the frame holds no receive buffers.
-    let frame = moved_out(broker.shard.env(), frame).await;
-    let (_, request) = request_of(&frame).ok()?;
-    let taken = started.take_items(broker, peer, &request, FrameMemory::Own, &keeps).await?;
-    assert!(taken == Taken::All, "nothing stops work on a frame in a place of its own");
+    // As in Kafka, the time that the request has waited for its turn does not count.
+    started.deadline_ns = broker.shard.env().monotonic_ns() + timeout_ms * 1_000_000;
     Some(started)
+}
+
+/// Whether the request in `frame` is valid, and gets a response of less than 16 MiB.
+pub(crate) fn has_short_response(frame: &Chain) -> bool {
+    request_of(frame).is_ok_and(|(_, request)| {
+        request.acks != 0 && request.topics.partitions() <= SHORT_RESPONSE_PARTITIONS_MAX
+    })
 }
 
 fn request_of(frame: &Chain) -> Result<(ApiHeader<'_>, ProduceRequest<'_>), DecodeError> {
@@ -139,17 +139,6 @@ fn request_of(frame: &Chain) -> Result<(ApiHeader<'_>, ProduceRequest<'_>), Deco
     let header = ApiHeader::parse(&mut body)?;
     let request = ProduceRequest::read(body, header.version)?;
     Ok((header, request))
-}
-
-/// Which memory holds the bytes of a request.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum FrameMemory {
-    /// The shared receive buffers.
-    Shared,
-    /// The receive buffers, and the budget for copies that wait for the thread pool is used up.
-    Crowded,
-    /// A copy outside the receive buffers.
-    Own,
 }
 
 /// How far a request was taken.
@@ -161,16 +150,15 @@ enum Taken {
 }
 
 impl Started {
-    fn new(broker: &Broker, header: &ApiHeader<'_>, request: &ProduceRequest<'_>) -> Self {
+    fn new(header: &ApiHeader<'_>, request: &ProduceRequest<'_>) -> Self {
         let count = request.topics.partitions();
-        let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
         Self {
             version: header.version,
             correlation_id: header.correlation_id,
             acks: i8::try_from(request.acks).ok().filter(|acks| (-1..=1).contains(acks)),
             may_write_internal: internal_topics::may_write(header.client_id.as_deref()),
             transactional_id: request.transactional_id.as_deref().map(Arc::from),
-            deadline_ns: broker.shard.env().monotonic_ns() + timeout_ms * 1_000_000,
+            deadline_ns: 0,
             topics: SmallVec::new(),
             partitions: SmallVec::with_capacity(count),
             named: Named::default(),
@@ -213,7 +201,8 @@ impl Started {
                     if !peer.unrouted_batches.is_empty() {
                         Box::pin(order::report_earlier(broker, peer, self, &data)).await;
                     }
-                    let Some(mut refused) = start_partition(broker, self, &data, memory).await
+                    let Some(mut refused) =
+                        start_partition(broker, self, &data, memory, keeps).await
                     else {
                         return Some(Taken::Part);
                     };
@@ -232,21 +221,6 @@ impl Started {
     }
 }
 
-/// The frame in memory of its own. Other tasks run between two pieces.
-async fn moved_out(env: &RealEnv, frame: Chain) -> Chain {
-    let mut moved = Chain::new();
-    let mut at = 0;
-    while at < frame.len() {
-        let end = frame.len().min(at + MOVED_AT_A_TIME_BYTES);
-        let mut piece = TailBuf::unpooled(end - at);
-        piece.append_all(&frame.sub(at..end));
-        moved.push(piece.freeze());
-        at = end;
-        env.yield_now().await;
-    }
-    moved
-}
-
 /// Checks one batch and hands it to its owner; what is returned was not appended. `None` is long
 /// work or a wait, to be tried again from a frame in memory of its own.
 async fn start_partition(
@@ -254,6 +228,7 @@ async fn start_partition(
     started: &Started,
     data: &PartitionProduceData,
     memory: FrameMemory,
+    keeps: &impl Fn(usize) -> bool,
 ) -> Option<Option<Box<Refused>>> {
     let topic = match find_partition(broker, started, data.index) {
         Ok(topic) => topic,
@@ -266,12 +241,10 @@ async fn start_partition(
     let accepted = match begin(topic, &data.records, &rules, now_ms) {
         Ok(Step::Accepted(accepted)) => Ok(accepted),
         Ok(Step::Long(_)) if memory == FrameMemory::Shared => return None,
-        Ok(Step::Long(_)) if memory == FrameMemory::Crowded => {
-            return Some(Some(Refused::crowded()));
-        }
         Ok(Step::Long(long)) => {
             // Off this core. The connection's later requests wait, which keeps their order.
-            broker.shard.env().run_long(move || long.finish(&rules)).await
+            let work = move || long.finish(&rules);
+            Box::pin(backpressure::validate(broker, data.records.len(), work)).await
         }
         Err(rejection) => Err(rejection),
     };
@@ -281,10 +254,11 @@ async fn start_partition(
     };
     let key = TopicPartition { topic: topic.id, partition: PartitionIndex(data.index) };
     let bytes = accepted.payload.len();
-    if !broker.shard.has_credit(key, bytes) {
-        let waiting = backpressure::wait(broker, key, bytes, memory, started.deadline_ns);
-        if !Box::pin(waiting).await? {
-            return Some(Some(Refused::behind()));
+    if !backpressure::is_taken_now(broker, key, bytes).await {
+        (memory == FrameMemory::Own).then_some(())?;
+        let is_wanted = || keeps(started.bytes);
+        if !Box::pin(backpressure::wait_for_disk(broker, key, bytes, &is_wanted)).await {
+            return Some(Some(Refused::hung()));
         }
     }
     let slot = || started.join.slot(started.partitions.len());

@@ -25,17 +25,12 @@ impl Refused {
         Box::new(Self { error, message: None, records: Vec::new() })
     }
 
-    /// To be sent again: of the errors that clients retry, they take this one for "not appended".
-    pub(super) fn crowded() -> Box<Self> {
-        let message = "Too many large batches await validation. This batch was not stored; retry.";
+    /// For a partition that takes no batches. Clients retry this error, and know that the batch was
+    /// not stored.
+    pub(super) fn hung() -> Box<Self> {
+        let message = "The partition's disk makes no progress. This batch was not stored; retry.";
         let message = Some(Cow::Borrowed(message));
         Box::new(Self { error: ErrorCode::KafkaStorageError, message, records: Vec::new() })
-    }
-
-    /// The same for a batch that cannot wait for the disk any longer.
-    pub(super) fn behind() -> Box<Self> {
-        let message = "Too many batches wait for the disk. This batch was not stored; retry.";
-        Box::new(Self { message: Some(Cow::Borrowed(message)), ..*Self::crowded() })
     }
 
     /// As the check of its batch has it.

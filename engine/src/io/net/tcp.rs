@@ -1,0 +1,62 @@
+//! The kernel's side of a connection: its receive buffer and its round-trip time.
+
+use std::time::Duration;
+
+use super::Stream;
+use crate::io::sys;
+
+/// `SO_BUF_LOCK` of `asm-generic/socket.h`, since Linux 5.14, and its flag `SOCK_RCVBUF_LOCK`.
+const BUFFER_LOCK: i32 = 72;
+const RECEIVE_LOCK: i32 = 2;
+
+/// The index of `tcpi_min_rtt` in `struct tcp_info`, as an array of 32-bit words.
+const MIN_RTT_WORD: usize = 37;
+
+impl Stream {
+    /// Whether bytes have arrived that the owner has not read.
+    #[must_use]
+    pub fn has_input(&self) -> bool {
+        self.has_unread() || sys::has_event(self.descriptor(), libc::POLLIN).unwrap_or(false)
+    }
+
+    /// Whether a few bytes can be sent without waiting for the other side.
+    #[must_use]
+    pub fn is_writable(&self) -> bool {
+        sys::has_event(self.descriptor(), libc::POLLOUT).unwrap_or(false)
+    }
+
+    /// The memory that the kernel may use for unread bytes. It grows with the connection's rate.
+    #[must_use]
+    pub fn receive_buffer_bytes(&self) -> usize {
+        let option = sys::socket_option(self.descriptor(), libc::SOL_SOCKET, libc::SO_RCVBUF);
+        option.map_or(0, |[bytes]| bytes as usize)
+    }
+
+    /// Keeps the receive buffer at its size, or at `least_bytes` if that is more. It never shrinks,
+    /// because the kernel would drop packets that it has asked for. Before Linux 5.14, a larger
+    /// buffer goes on growing.
+    pub fn fix_receive_buffer(&self, least_bytes: usize) {
+        let (name, value) = match self.receive_buffer_bytes() < least_bytes {
+            // The kernel doubles the value.
+            true => (libc::SO_RCVBUF, i32::try_from(least_bytes / 2).unwrap_or(i32::MAX)),
+            false => (BUFFER_LOCK, RECEIVE_LOCK),
+        };
+        let _unsupported = sys::set_socket_option(self.descriptor(), name, value);
+    }
+
+    /// Undoes [`Stream::fix_receive_buffer`], since Linux 5.14.
+    pub fn let_receive_buffer_grow(&self) {
+        let _unsupported = sys::set_socket_option(self.descriptor(), BUFFER_LOCK, 0);
+    }
+
+    /// The shortest recent round trip. Unlike the average, it has no delayed acknowledgements.
+    #[must_use]
+    pub fn round_trip(&self) -> Duration {
+        let info = sys::socket_option::<{ MIN_RTT_WORD + 1 }>(
+            self.descriptor(),
+            libc::IPPROTO_TCP,
+            libc::TCP_INFO,
+        );
+        Duration::from_micros(info.map_or(0, |words| words[MIN_RTT_WORD].into()))
+    }
+}

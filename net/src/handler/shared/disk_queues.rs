@@ -1,0 +1,73 @@
+//! The batches of a shard's connections that wait because a partition's disk is behind.
+//!
+//! The batches of one partition take turns, and only the first asks its owner for credit. Load
+//! alone refuses none of them. They give up only if the partition takes nothing for a long time.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    rc::Rc,
+    time::Duration,
+};
+
+use millrace_engine::{
+    io::{Clock, runtime::RealEnv},
+    shard::Shard,
+    types::TopicPartition,
+};
+
+use super::semaphore::Semaphore;
+use crate::limits::{BACKPRESSURE_POLL, BACKPRESSURE_POLLS_PER_INTERVAL, HUNG_PARTITION_AFTER};
+
+/// The partitions for which batches wait, and those that hang.
+#[derive(Default)]
+pub(crate) struct DiskQueues(RefCell<BTreeMap<TopicPartition, Rc<Queue>>>);
+
+struct Queue {
+    turn: Semaphore,
+    /// How long batches have waited since the last one got credit.
+    stuck_for: Cell<Duration>,
+}
+
+impl DiskQueues {
+    /// Whether a batch for `partition` would overtake others.
+    pub(in crate::handler) fn has_queue(&self, partition: TopicPartition) -> bool {
+        self.0.borrow().contains_key(&partition)
+    }
+
+    /// Waits until the owner of `partition` can take a batch of `bytes`. Returns `false` if the
+    /// partition hangs, the shard stops, or the batch is not wanted any more.
+    pub(in crate::handler) async fn wait(
+        &self,
+        shard: &Shard<RealEnv>,
+        partition: TopicPartition,
+        bytes: usize,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> bool {
+        let empty = || Rc::new(Queue { turn: Semaphore::new(1), stuck_for: Cell::default() });
+        let queue = self.0.borrow_mut().entry(partition).or_insert_with(empty).clone();
+        let _turn = queue.turn.acquire_fairly(1, bytes).await;
+        while is_wanted() {
+            if shard.has_credit(partition, bytes) || shard.ask_for_credit(partition, bytes).await {
+                queue.stuck_for.take();
+                if !queue.turn.has_waiters() {
+                    self.0.borrow_mut().remove(&partition);
+                }
+                return true;
+            }
+            if queue.stuck_for.get() >= HUNG_PARTITION_AFTER || shard.is_stopping() {
+                break;
+            }
+            let pause = self.poll_interval();
+            shard.env().sleep(pause).await;
+            queue.stuck_for.update(|time| time + pause);
+        }
+        false
+    }
+
+    /// It grows with the number of queues, so that waiting costs little CPU.
+    fn poll_interval(&self) -> Duration {
+        let intervals = self.0.borrow().len().div_ceil(BACKPRESSURE_POLLS_PER_INTERVAL);
+        BACKPRESSURE_POLL * u32::from(u8::try_from(intervals).unwrap_or(u8::MAX))
+    }
+}

@@ -1,0 +1,67 @@
+//! The limits that slow producers down under overload. See `docs/design/connections.md`.
+
+use std::time::Duration;
+
+/// The memory of one shard for requests that are being received or have not reached their
+/// partitions. Half of it is used without a reservation, and Produce requests reserve the rest.
+pub const BEGUN_BYTES_PER_SHARD: usize = 128 << 20;
+
+/// A request up to this size needs no reservation, so heartbeats and most fetches never wait.
+pub(crate) const UNRESERVED_REQUEST_BYTES: usize = 4 << 10;
+
+/// Larger Produce requests wait in a queue of their own, so that a slow one holds up no others.
+pub(crate) const HUGE_REQUEST_BYTES: usize = 4 << 20;
+
+/// The most that one read takes from a socket that is not read ahead.
+pub(crate) const METERED_READ_BYTES: usize = 256 << 10;
+
+/// The shortest time for which a shard requires reservations. A change visits all its connections.
+pub(crate) const OVERLOAD_DURATION_MIN: Duration = Duration::from_secs(1);
+
+/// How far a client may fall behind the minimum rate while others wait for its memory.
+pub(crate) const STALL_GRACE: Duration = Duration::from_secs(5);
+
+/// The same right after stalled clients were closed, because many more may be in the queue.
+pub(crate) const STALL_GRACE_SHORT: Duration = Duration::from_secs(1);
+
+/// The interval at which a request that waits for a disk or for the queue checks if it may go on.
+pub(crate) const BACKPRESSURE_POLL: Duration = Duration::from_millis(5);
+
+/// The partitions that one shard checks in that interval.
+pub(crate) const BACKPRESSURE_POLLS_PER_INTERVAL: usize = 64;
+
+/// If a partition takes no batch for this long, the batches that wait for it are refused.
+pub(crate) const HUNG_PARTITION_AFTER: Duration = Duration::from_secs(30);
+
+/// The bytes of produced batches that one shard has at the compute pool, or one batch of any size.
+/// Further batches wait.
+pub const LONG_FRAMES_BYTES_PER_SHARD: usize = 4 << 20;
+
+/// A smaller batch counts as this much, because it has at least as many bytes of records.
+pub(crate) const VALIDATION_BYTES_MIN: usize = millrace_engine::limits::QUICK_RECORDS_BYTES;
+
+/// The size that the kernel's receive buffer of any connection may have. Kafka's default gives it.
+pub(crate) const SOCKET_BUFFER_BYTES_MIN: usize = 200 << 10;
+
+/// How much the receive buffers of one shard's connections may grow beyond that, together.
+pub(crate) const SOCKET_GROWTH_BYTES_PER_SHARD: usize = 256 << 20;
+
+/// The bytes that a connection receives between two checks of its receive buffer.
+pub(crate) const SOCKET_CHECK_BYTES: usize = 256 << 10;
+
+/// The receive buffer of a producer grows to the burst of its quota, divided by this. By default
+/// that is what it may send in 0.4 s.
+pub(crate) const SOCKET_QUOTA_DIVISOR: usize = 25;
+
+/// After a throttle delay of this length, the broker checks that the producer is still there.
+pub(crate) const PROBE_AFTER_THROTTLE: Duration = Duration::from_millis(50);
+
+/// The same after a wait for memory.
+pub(crate) const PROBE_AFTER_WAIT: Duration = Duration::from_secs(5);
+
+/// The longest wait for the result of that check.
+pub(crate) const PROBE_WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// The check needs a response of less than 16 MiB, so it is skipped for a request with more
+/// partitions.
+pub(crate) const SHORT_RESPONSE_PARTITIONS_MAX: usize = 10_000;
