@@ -304,6 +304,10 @@ pub const RECOVERY_POINT_MIN_BYTES: u64 = 1 << 20;
 /// Kafka's default of `log.flush.offset.checkpoint.interval.ms`.
 pub const RECOVERY_POINT_MS: i64 = 60_000;
 
+/// The least bytes between two recovery points for each producer and aborted transaction. Every
+/// point has all of them, and could otherwise be much larger than the batches that it covers.
+pub(crate) const RECOVERY_POINT_BYTES_PER_ENTRY: u64 = 256;
+
 /// Open and aborted transactions that one cleaning keeps track of, some 50 bytes each; it ends
 /// before the next one.
 pub const CLEAN_TRANSACTIONS_MAX: usize = 100_000;

@@ -36,6 +36,9 @@ pub(crate) const TIER_REQUESTS_AT_ONCE: usize = 16;
 /// The largest manifest, index, producer state, block or metadata backup that is read.
 pub(crate) const TIER_OBJECT_BYTES_MAX: usize = 1 << 30;
 
+/// A larger index is decoded on the compute pool. Only aborted transactions make one that large.
+pub(crate) const TIER_DECODED_IN_PLACE_BYTES: usize = 512 << 10;
+
 /// The blocks that are downloaded ahead of a sequential reader.
 pub(crate) const TIER_READ_AHEAD_BLOCKS: usize = 24;
 

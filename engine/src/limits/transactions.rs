@@ -9,6 +9,9 @@ pub const OPEN_TRANSACTIONS_PER_LOG: usize = 50_000;
 /// every producer snapshot. Beyond this, a new transaction gets POLICY_VIOLATION.
 pub const ABORTED_TRANSACTIONS_PER_LOG: usize = 1_000_000;
 
+/// The aborted transactions that a change of their index copies, or a search skips, at a time.
+pub(crate) const ABORTED_CHUNK_ENTRIES: usize = 1_024;
+
 /// How long a request waits for the markers of the previous transaction, in milliseconds. Then it
 /// gets CONCURRENT_TRANSACTIONS.
 pub const TRANSACTION_HOLD_MS: u64 = 1_000;

@@ -15,7 +15,7 @@ use crate::{
         compaction::{self, CleanerLimits, DirtyRatio},
         event::Event,
         maintenance::{delete, retention, scrub, truncate},
-        producers::{ActiveProducer, transactions::AbortedIndex},
+        producers::{ActiveProducer, aborted::AbortedIndex},
         read::{self, ColdRead, Read, cold, timestamps},
         recovery::{self, RecoveryReport, reindex},
         settings::Settings,

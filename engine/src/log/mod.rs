@@ -58,8 +58,8 @@ pub(crate) use maintenance::delete::{corrupt_name, deleted_name, stray_name};
 pub use maintenance::delete::{delete_directory, is_deleted_name, remove_later};
 pub(crate) use maintenance::retention::LocalRetention;
 pub use pacing::journal_demand::JournalDemand;
-pub(crate) use producers::transactions::Aborted;
-pub use producers::{ActiveProducer, transactions::AbortedIndex};
+pub(crate) use producers::aborted::Aborted;
+pub use producers::{ActiveProducer, aborted::AbortedIndex};
 pub use read::cache_check::CacheStatistics;
 pub use read::{ColdRead, Read};
 pub use recovery::{

@@ -54,6 +54,11 @@ impl<E: Env> Log<E> {
         spans.filter(|span| span.bytes > 0).collect()
     }
 
+    /// The producers at the log's end, for work on another thread. No entry is copied.
+    pub(crate) fn producer_snapshot(&self) -> ProducerSnapshot {
+        ProducerSnapshot(self.shared.state.borrow().producers.clone())
+    }
+
     /// As [`Log::apply_retention`], with `local` in place of the topic's retention.
     pub(crate) async fn apply_local_retention(
         &self,
@@ -131,6 +136,10 @@ impl ProducerSnapshot {
     /// The bytes of a `.producers` file at `end`.
     pub(crate) fn encode(&self, end: Offset) -> Vec<u8> {
         snapshot::encode(&self.0, end)
+    }
+
+    pub(crate) fn contains(&self, id: ProducerId) -> bool {
+        self.0.describe_one(id).is_some()
     }
 
     /// Takes the next batch, whose records start `payload`.

@@ -13,11 +13,13 @@ use super::{
 use crate::{
     error::{Error, Kind, Result},
     io::{
+        Spawn,
         bucket::{Bucket, BucketError, Condition, Version},
         buf::Slice,
     },
     limits::{
-        TIER_LATE_PAGING_RANGES, TIER_OBJECT_BYTES_MAX, TIER_PAGE_RANGES, TIER_REQUESTS_AT_ONCE,
+        TIER_DECODED_IN_PLACE_BYTES, TIER_LATE_PAGING_RANGES, TIER_OBJECT_BYTES_MAX,
+        TIER_PAGE_RANGES, TIER_REQUESTS_AT_ONCE,
     },
     meta::SavedTopic,
     planted::{AnyBug, is_planted},
@@ -236,6 +238,17 @@ impl Folder {
         Index::decode(&bytes, range).ok_or_else(|| corrupt(&self.key(range.index_name())))
     }
 
+    /// As [`Folder::index`], for a shard. A large index is decoded on the compute pool.
+    pub(crate) async fn index_on(&self, shard: &impl Spawn, range: &Range) -> Result<Index> {
+        let (range, name, size) = (*range, range.index_name(), range.index_bytes as usize);
+        if size <= TIER_DECODED_IN_PLACE_BYTES {
+            return self.index(&range).await;
+        }
+        let bytes = self.get(name, size).await?;
+        let index = shard.run_long(move || Index::decode(&bytes, &range)).await;
+        index.ok_or_else(|| corrupt(&self.key(name)))
+    }
+
     /// The verified batches of a block.
     pub(crate) async fn block(&self, range: &Range, block: &Block) -> Result<Slice> {
         let key = self.key(range.id.object(ObjectKind::Part, block.part));
@@ -271,6 +284,18 @@ impl Folder {
         let Some(name) = manifest.state() else { return Ok(EndState::default()) };
         let bytes = self.get(name, TIER_OBJECT_BYTES_MAX).await?;
         EndState::decode(&bytes, manifest.end()).ok_or_else(|| corrupt(&self.key(name)))
+    }
+
+    /// As [`Folder::state`], for a shard. The state is decoded on the compute pool.
+    pub(crate) async fn state_on(
+        &self,
+        shard: &impl Spawn,
+        manifest: &Manifest,
+    ) -> Result<EndState> {
+        let Some(name) = manifest.state() else { return Ok(EndState::default()) };
+        let (bytes, end) = (self.get(name, TIER_OBJECT_BYTES_MAX).await?, manifest.end());
+        let state = shard.run_long(move || EndState::decode(&bytes, end)).await;
+        state.ok_or_else(|| corrupt(&self.key(name)))
     }
 
     /// Sends a new object on its way.

@@ -87,10 +87,8 @@ impl Index {
         aborted: &AbortedIndex,
     ) {
         self.blocks.extend(blocks);
-        let entries = aborted.entries();
-        let later = &entries[entries.partition_point(|it| it.marker_offset < offsets.start)..];
-        let mut all = self.aborted.entries().to_vec();
-        all.extend(later.iter().filter(|it| it.first_offset < offsets.end));
+        let mut all: Vec<_> =
+            self.aborted.entries().chain(aborted.overlapping(offsets)).copied().collect();
         all.sort_by_key(|it| it.marker_offset);
         all.dedup_by_key(|it| it.marker_offset);
         self.aborted = with_stable_offsets(all);

@@ -1,7 +1,7 @@
 //! The state object: the producers at the manifest's end, and the outcome of each transaction
 //! that is open there. Only stable records are uploaded, so every outcome is known.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     batch::Marker,
@@ -34,11 +34,9 @@ impl EndState {
         is_known: impl Fn(ProducerId) -> bool,
     ) -> Self {
         producers.trim(end, is_known);
-        let entries = aborted.entries();
-        let later = &entries[entries.partition_point(|it| it.marker_offset < end)..];
+        let aborting: BTreeSet<_> = aborted.overlapping(end..end).map(|it| it.producer).collect();
         let outcome = |open: OpenTransaction| {
-            let mut own = later.iter().filter(|it| it.producer == open.producer.id);
-            let is_aborted = own.any(|it| it.first_offset < end);
+            let is_aborted = aborting.contains(&open.producer.id);
             // A replica that started without the state may not know an older transaction.
             let known = self.outcomes.get(&open.first_offset).copied();
             let found = if is_aborted { Marker::Abort } else { Marker::Commit };

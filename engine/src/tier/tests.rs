@@ -106,7 +106,7 @@ fn an_upload_knows_its_blocks_and_the_outcome_of_its_transactions() {
         assert!(bytes == batch(offset, offset) && block.matches(bytes));
     }
     assert_eq!((index.blocks().len(), index.blocks_from(Offset(3)).len()), (2, 1));
-    let overlapping: Vec<_> = index.aborted().entries().iter().map(|it| it.producer).collect();
+    let overlapping: Vec<_> = index.aborted().entries().map(|it| it.producer).collect();
     assert_eq!(overlapping, [ProducerId(3)]);
     let state = EndState::decode(&state.encode(range.end), range.end).expect("its own state");
     let outcomes: Vec<_> = state.open_transactions().iter().map(|it| it.1).collect();

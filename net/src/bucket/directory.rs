@@ -166,30 +166,33 @@ impl Directory {
     }
 
     pub(super) fn list(&self, folder: &str, after: Option<&str>) -> Outcome<Page> {
-        let mut page = Vec::new();
-        self.checked(self.walk(folder, after.unwrap_or_default(), &mut page))?;
-        page.sort_unstable();
+        let (mut keys, mut page) = (Vec::new(), Vec::new());
+        self.checked(self.walk(folder, after.unwrap_or_default(), &mut keys))?;
+        keys.sort_unstable();
+        // A size costs a system call, so only the keys of this page get theirs.
+        for key in keys {
+            let found = self.checked(if_found(fs::symlink_metadata(self.root.join(&key))))?;
+            page.extend(found.map(|it| (key, it.len())));
+            if page.len() > BUCKET_PAGE_KEYS {
+                break;
+            }
+        }
         let has_more = page.len() > BUCKET_PAGE_KEYS;
         page.truncate(BUCKET_PAGE_KEYS);
         Ok((page, has_more))
     }
 
     /// `None` if there is no such folder.
-    fn walk(
-        &self,
-        folder: &str,
-        after: &str,
-        page: &mut Vec<(String, u64)>,
-    ) -> io::Result<Option<()>> {
+    fn walk(&self, folder: &str, after: &str, keys: &mut Vec<String>) -> io::Result<Option<()>> {
         let Some(entries) = if_found(fs::read_dir(self.root.join(folder)))? else {
             return Ok(None);
         };
         for entry in entries {
             let entry = entry?;
             let key = format!("{folder}/{}", entry.file_name().to_string_lossy());
-            match if_found(entry.metadata())? {
-                Some(found) if found.is_dir() => drop(self.walk(&key, after, page)?),
-                Some(found) if *key > *after => page.push((key, found.len())),
+            match if_found(entry.file_type())? {
+                Some(found) if found.is_dir() => drop(self.walk(&key, after, keys)?),
+                Some(_) if *key > *after => keys.push(key),
                 _ => {}
             }
         }

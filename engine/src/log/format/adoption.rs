@@ -10,7 +10,7 @@ use super::{
     snapshot,
 };
 use crate::{
-    log::producers::{Producers, transactions::AbortedIndex},
+    log::producers::{Producers, aborted::AbortedIndex},
     types::Offset,
 };
 

@@ -12,7 +12,7 @@ use crate::{
     limits::{OFFSETS, PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG, STORED_SEQUENCES_MAX},
     log::producers::{
         Producer, ProducerBatch, Producers,
-        transactions::{Aborted, AbortedIndex},
+        aborted::{Aborted, AbortedIndex},
     },
     types::{Offset, ProducerId},
 };
@@ -24,7 +24,7 @@ const WITH_ABORTED: Format = Format { version: 2, ..FORMAT };
 
 /// The bytes of a snapshot of `producers` at `end`.
 pub(crate) fn encode(producers: &Producers, end: Offset) -> Vec<u8> {
-    let mut content = Vec::with_capacity(12 + producers.len() * 64);
+    let mut content = Vec::with_capacity(12 + producers.snapshot_entries() * 32);
     content.extend_from_slice(&end.0.to_be_bytes());
     let count = u32::try_from(producers.len()).expect("far fewer than 2^32 producers");
     content.extend_from_slice(&count.to_be_bytes());
@@ -46,12 +46,12 @@ pub(crate) fn encode(producers: &Producers, end: Offset) -> Vec<u8> {
             content.extend_from_slice(&batch.timestamp_ms.to_be_bytes());
         }
     }
-    let aborted = producers.transactions().aborted().entries();
-    for it in aborted {
+    let aborted = producers.transactions().aborted();
+    for it in aborted.entries() {
         let fields = [it.producer.0, it.first_offset.0, it.marker_offset.0, it.stable_offset.0];
-        content.extend(fields.into_iter().flat_map(i64::to_be_bytes));
+        content.extend_from_slice(fields.map(i64::to_be_bytes).as_flattened());
     }
-    if aborted.is_empty() { FORMAT.encode(&content) } else { WITH_ABORTED.encode(&content) }
+    if aborted.count() == 0 { FORMAT.encode(&content) } else { WITH_ABORTED.encode(&content) }
 }
 
 /// The producers in a snapshot's bytes and the offset it was taken at; `None` if they are corrupt.

@@ -26,7 +26,7 @@ use crate::{
             seal_record::{SealRecord, load_indexes},
             snapshot,
         },
-        producers::{Producers, transactions::AbortedIndex},
+        producers::{Producers, aborted::AbortedIndex},
         recovery::{
             inventory::{FoundSegment, Inventory},
             witness::missing_segment,

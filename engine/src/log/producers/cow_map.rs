@@ -14,7 +14,7 @@ type Bucket<V> = HashMap<ProducerId, V>;
 /// The map.
 #[derive(Clone, Debug)]
 pub(crate) struct CowMap<V> {
-    /// A power of two of them, or none.
+    /// They are split and merged one at a time (linear hashing), so no insert moves all entries.
     buckets: Vec<Arc<Bucket<V>>>,
     len: usize,
 }
@@ -25,12 +25,17 @@ impl<V> Default for CowMap<V> {
     }
 }
 
-/// The index of the bucket for `id`, out of `buckets`, which is a power of two.
+/// The index of the bucket for `id`, out of `buckets`.
 fn bucket_of(id: ProducerId, buckets: usize) -> usize {
-    assert!(buckets.is_power_of_two(), "the number of buckets doubles");
     // Ids are given out in a row; the upper half of the product depends on all of their bits.
     let mixed = id.0.cast_unsigned().wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
-    usize::try_from(mixed).expect("32 bits") & (buckets - 1)
+    let at = usize::try_from(mixed).expect("32 bits") & (buckets.next_power_of_two() - 1);
+    if at < buckets { at } else { parent_of(at) }
+}
+
+/// The bucket from which the one at this index is split off.
+fn parent_of(at: usize) -> usize {
+    at - (1 << at.ilog2())
 }
 
 /// Frees a bucket's excess capacity, with slack so that not every change reallocates.
@@ -59,7 +64,7 @@ impl<V: Clone> CowMap<V> {
     /// Puts an entry in, in place of one that is there.
     pub(crate) fn insert(&mut self, id: ProducerId, value: V) {
         if self.len >= self.buckets.len() * COW_MAP_BUCKET_ENTRIES {
-            self.spread((self.buckets.len() * 2).max(1));
+            self.grow();
         }
         let at = bucket_of(id, self.buckets.len());
         let replaced = Arc::make_mut(&mut self.buckets[at]).insert(id, value);
@@ -103,21 +108,24 @@ impl<V: Clone> CowMap<V> {
 
     /// Reduces the number of buckets if a quarter of them would do.
     fn shrink(&mut self) {
-        let enough = self.len.div_ceil(COW_MAP_BUCKET_ENTRIES).next_power_of_two();
-        if enough * 4 <= self.buckets.len() {
-            self.spread(enough);
+        while self.buckets.len() > 1
+            && 4 * self.len <= self.buckets.len() * COW_MAP_BUCKET_ENTRIES
+            && let Some(last) = self.buckets.pop()
+        {
+            let parent = parent_of(self.buckets.len());
+            Arc::make_mut(&mut self.buckets[parent]).extend(Arc::unwrap_or_clone(last));
         }
     }
 
-    /// Redistributes the entries over `count` buckets.
-    fn spread(&mut self, count: usize) {
-        let mut buckets: Vec<Bucket<V>> = (0..count).map(|_| Bucket::new()).collect();
-        for bucket in std::mem::take(&mut self.buckets) {
-            for (id, value) in Arc::unwrap_or_clone(bucket) {
-                buckets[bucket_of(id, count)].insert(id, value);
-            }
+    /// Adds one bucket.
+    fn grow(&mut self) {
+        let (at, mut new) = (self.buckets.len(), Bucket::new());
+        if at > 0 {
+            let parent = Arc::make_mut(&mut self.buckets[parent_of(at)]);
+            new.extend(parent.extract_if(|id, _| bucket_of(*id, at + 1) == at));
+            tighten(parent);
         }
-        self.buckets = buckets.into_iter().map(Arc::new).collect();
+        self.buckets.push(Arc::new(new));
     }
 }
 
@@ -146,6 +154,17 @@ mod tests {
         left.sort_unstable();
         assert!(left.iter().copied().eq((0..10_000).step_by(2).map(|n| (n, n))));
         assert_eq!(CowMap::<i64>::default().get(ProducerId(0)), None);
+    }
+
+    #[test]
+    fn no_insert_touches_more_than_three_buckets() {
+        let mut map = CowMap::default();
+        for n in 0..5_000 {
+            let _shares_all_buckets = map.clone();
+            map.insert(ProducerId(n), n);
+            assert!(map.buckets.iter().filter(|it| Arc::strong_count(it) == 1).count() <= 3);
+        }
+        assert!((0..5_000).all(|n| map.get(ProducerId(n)) == Some(&n)));
     }
 
     #[test]

@@ -12,6 +12,7 @@
 //! Because a producer may start anywhere, a low sequence number does not prove that a batch is
 //! stored. The state therefore counts the sequence numbers that the log has seen without a gap.
 
+pub(crate) mod aborted;
 pub(crate) mod cow_map;
 pub(crate) mod transactions;
 
@@ -346,6 +347,11 @@ impl Producers {
     /// Number of producers known.
     pub(crate) fn len(&self) -> usize {
         self.known.len()
+    }
+
+    /// The producers and the aborted transactions, which a snapshot has an entry for.
+    pub(crate) fn snapshot_entries(&self) -> usize {
+        self.len() + self.transactions.aborted().count()
     }
 
     /// All producers, in no order.

@@ -236,7 +236,7 @@ impl<E: Env> Transfer<E> {
 
     /// Takes segments out of the copy that the log has no more.
     async fn forget_removed(&self, parts: &[Part]) -> Result<()> {
-        let is_gone = |base: &Offset| parts.iter().all(|part| part.base != *base);
+        let is_gone = |base: &Offset| parts.binary_search_by_key(base, |part| part.base).is_err();
         let known: Vec<Offset> = self.segments.borrow().keys().copied().collect();
         for base in known.into_iter().filter(is_gone) {
             for suffix in [LOG_SUFFIX].into_iter().chain(BESIDE) {

@@ -9,7 +9,10 @@ use std::{io, rc::Rc};
 use super::{flush, seal};
 use crate::{
     io::{Disk, Env},
-    limits::{RECOVERY_POINT_BYTES, RECOVERY_POINT_MIN_BYTES, RECOVERY_POINT_MS},
+    limits::{
+        RECOVERY_POINT_BYTES, RECOVERY_POINT_BYTES_PER_ENTRY, RECOVERY_POINT_MIN_BYTES,
+        RECOVERY_POINT_MS,
+    },
     log::{
         format::{
             index::Indexes,
@@ -27,6 +30,8 @@ pub(crate) fn is_due<E: Env>(state: &State<E>, is_idle: bool) -> bool {
     let last_append_ms = state.tasks.periodic_check.last_append_ms();
     let is_old = last_append_ms.saturating_sub(active.recovery_point_ms()) >= RECOVERY_POINT_MS;
     let due_bytes = if is_idle || is_old { RECOVERY_POINT_MIN_BYTES } else { RECOVERY_POINT_BYTES };
+    let entries = state.producers.snapshot_entries() as u64;
+    let due_bytes = due_bytes.max(entries * RECOVERY_POINT_BYTES_PER_ENTRY);
     !state.status.has_ended()
         && !state.tasks.out_of_space.is_active()
         && active.bytes_since_recovery_point() >= due_bytes

@@ -174,7 +174,7 @@ pub(crate) async fn write_epochs<E: Env>(shared: &Shared<E>) -> io::Result<()> {
 
 /// The bytes of a snapshot of `producers` at `end`.
 async fn snapshot_of<E: Env>(env: &E, producers: Producers, end: Offset) -> Vec<u8> {
-    if producers.len() <= PRODUCERS_ENCODED_IN_PLACE {
+    if producers.snapshot_entries() <= PRODUCERS_ENCODED_IN_PLACE {
         return snapshot::encode(&producers, end);
     }
     env.run_long(move || snapshot::encode(&producers, end)).await

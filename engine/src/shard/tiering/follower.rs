@@ -56,9 +56,11 @@ async fn find_end<E: Env>(
     let _permit = worker.claim_permit().await;
     let mut manifest = folder.manifest().await?.0;
     while manifest.state().is_some() && manifest.writer().owner == worker.owner()? {
-        let error = match folder.state(&manifest).await {
+        let error = match folder.state_on(worker.env(), &manifest).await {
             Ok(state) => {
-                return Ok(Some((manifest.end(), state.producers().encode(manifest.end()))));
+                let end = manifest.end();
+                let snapshot = worker.env().run_long(move || state.producers().encode(end)).await;
+                return Ok(Some((end, snapshot)));
             }
             Err(error) => error,
         };

@@ -382,7 +382,7 @@ impl<E: Env> Leader<E> {
     ) -> Result<(Rc<Manifest>, crate::tier::EndState)> {
         let mut manifest = self.remote.manifest().expect("it was just read");
         loop {
-            match self.folder.state(&manifest).await {
+            match self.folder.state_on(self.worker.env(), &manifest).await {
                 Err(error) if error.kind() == Kind::Corrupt => {}
                 state => return Ok((manifest, state?)),
             }

@@ -4,7 +4,7 @@
 //! Every step can be repeated after a crash, because the log gets its first record of the new
 //! leader epoch only at the very end. A restored log also waits while it lacks a marker.
 
-use std::{cell::Cell, pin::pin, rc::Rc, time::Duration};
+use std::{cell::Cell, collections::BTreeSet, pin::pin, rc::Rc, time::Duration};
 
 use futures_util::TryStreamExt;
 
@@ -81,9 +81,9 @@ fn is_open_before<E: Env>(log: &Log<E>, open: &OpenTransaction, end: Offset) -> 
 /// than the bucket's. A leader that an earlier unclean election replaced can have such a marker.
 fn has_other_outcome<E: Env>(log: &Log<E>, manifest: &Manifest, state: &EndState) -> bool {
     let (end, aborted) = (manifest.end(), log.aborted());
+    let aborting: BTreeSet<_> = aborted.overlapping(end..end).map(|it| it.producer).collect();
     let differs = |(open, outcome): &(OpenTransaction, Marker)| {
-        let mut own = aborted.entries().iter().filter(|it| it.producer == open.producer.id);
-        let is_aborted = own.any(|it| it.first_offset < end && it.marker_offset >= end);
+        let is_aborted = aborting.contains(&open.producer.id);
         !is_open_before(log, open, end) && is_aborted != (*outcome == Marker::Abort)
     };
     // A log forgets the aborted transactions that it has compacted.
@@ -188,13 +188,13 @@ impl<'a, E: Env> Reconciler<'a, E> {
         }
         // A cluster that still runs replaces the index of its last range with each upload.
         let mut last_index = match manifest.ranges().last() {
-            Some(last) => Some(folder.index(last).await?),
+            Some(last) => Some(folder.index_on(self.worker.env(), last).await?),
             None => None,
         };
         for range in manifest.ranges_from(from) {
             let index = match last_index.take_if(|_| range.end == manifest.end()) {
                 Some(index) => index,
-                None => folder.index(range).await?,
+                None => folder.index_on(self.worker.env(), range).await?,
             };
             let mut blocks = pin!(folder.blocks_from(range, &index, from));
             while let Some(block) = blocks.try_next().await? {

@@ -169,7 +169,7 @@ impl Uploader {
         let (base, producers) = (range.base, before.producers().clone());
         let limit = range.parts + TIER_PARTS_PER_UPLOAD;
         let (range, producers) = upload.range(range, &mut index, producers, to, limit).await?;
-        let state = upload.finish(&range, &before, producers).await?;
+        let state = upload.finish(&range, before, producers).await?;
         if is_backup && has_overtaken(&upload.log, &manifest) {
             return Err(Error::new(Kind::Retry, "compaction has overtaken the upload"));
         }
@@ -213,7 +213,7 @@ impl Uploader {
             ranges.push(range);
         }
         let last = ranges.last().expect("the copy ends after its start");
-        let state = upload.finish(last, &EndState::default(), producers).await?;
+        let state = upload.finish(last, EndState::default(), producers).await?;
         claim.commit(partition, |manifest| manifest.swap(start, ranges)).await?;
         (self.state, self.last) = (Some((state, to)), None);
         Ok(true)
@@ -227,7 +227,7 @@ pub(super) async fn state_or_empty<E: Env>(
     folder: &Folder,
     manifest: &Manifest,
 ) -> Result<EndState> {
-    folder.state(manifest).await.or_else(|error| {
+    folder.state_on(worker.env(), manifest).await.or_else(|error| {
         if error.kind() != Kind::Corrupt {
             return Err(error);
         }
@@ -292,8 +292,13 @@ impl<'a, E: Env> Upload<'a, E> {
         }
         let (mut extended, blocks, producers) = builder.finish();
         assert!(extended.end <= to, "only stable records are uploaded (rule 1)");
-        index.extend(blocks, range.end..extended.end, &self.aborted);
-        let bytes = index.encode(&extended);
+        let (mut grown, aborted) = (std::mem::take(index), self.aborted.clone());
+        let encode = move || {
+            grown.extend(blocks, range.end..extended.end, &aborted);
+            (grown.encode(&extended), grown)
+        };
+        let (bytes, grown) = self.worker.env().run_long(encode).await;
+        *index = grown;
         extended.index_bytes = u32::try_from(bytes.len()).expect("limits bound an index");
         extended.uploaded_ms = self.log.guarded_wall_ms();
         self.bytes += extended.bytes - range.bytes;
@@ -378,7 +383,7 @@ impl<'a, E: Env> Upload<'a, E> {
     async fn finish(
         &mut self,
         last: &Range,
-        before: &EndState,
+        before: EndState,
         producers: ProducerSnapshot,
     ) -> Result<EndState> {
         assert!(last.base < last.end, "a range has an offset");
@@ -386,10 +391,12 @@ impl<'a, E: Env> Upload<'a, E> {
         if self.log.failure().is_some_and(|error| error.kind() == Kind::NotOwner) {
             return Err(Error::new(Kind::Retry, "its log was moved or truncated"));
         }
-        let is_known = |producer| self.log.producer(producer).is_some();
-        let (state, end) =
-            (before.advanced(producers, last.end, &self.aborted, is_known), last.end);
-        let (bytes, state) = self.worker.env().run_long(move || (state.encode(end), state)).await;
+        let (known, aborted, end) = (self.log.producer_snapshot(), self.aborted.clone(), last.end);
+        let encode = move || {
+            let state = before.advanced(producers, end, &aborted, |id| known.contains(id));
+            (state.encode(end), state)
+        };
+        let (bytes, state) = self.worker.env().run_long(encode).await;
         self.put(last.id.object(ObjectKind::State, last.revision), bytes, None);
         self.wait().await?;
         self.worker.count_upload(self.bytes);

@@ -65,7 +65,8 @@ impl<'a, E: Env> Downloads<'a, E> {
         let (key, bytes) = (self.key(range.index_name(), 0), 2 * range.index_bytes as usize);
         self.get(RemoteShared::indexes, key, bytes, priority, || {
             let (folder, range) = (self.folder.clone(), *range);
-            async move { folder.index(&range).await.map(Rc::new) }
+            let env = self.shared.context().env().clone();
+            async move { folder.index_on(&env, &range).await.map(Rc::new) }
         })
     }
 
