@@ -286,6 +286,13 @@ pub fn resident_file_bytes(pid: u32) -> io::Result<u64> {
     status_kib(pid, "RssFile:")
 }
 
+/// The bytes that a process has read from block devices.
+pub fn disk_read_bytes(pid: u32) -> io::Result<u64> {
+    let counters = fs::read_to_string(format!("/proc/{pid}/io"))?;
+    let bytes = counters.lines().find_map(|line| line.strip_prefix("read_bytes: ")?.parse().ok());
+    bytes.ok_or_else(|| io::Error::other(format!("no read_bytes of {pid}")))
+}
+
 fn status_kib(pid: u32, field: &str) -> io::Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let value = status.lines().find_map(|line| line.strip_prefix(field));

@@ -246,6 +246,9 @@ pub const READ_AHEAD_BUDGET_SHARE: usize = 4;
 /// Silence of a reader from disk after which what was read ahead for it goes, in milliseconds.
 pub const READ_AHEAD_IDLE_MS: u64 = 2_000;
 
+/// A cold read loads at least this much, because a smaller request is no cheaper for the disk.
+pub(crate) const SMALL_READ_BYTES: usize = 16 << 10;
+
 /// Recently written batches leave one part in so many of the record cache to batches from disk.
 pub(crate) const CACHE_READ_SHARE: usize = 8;
 

@@ -308,6 +308,11 @@ impl<E: Env> Log<E> {
         read::bytes_between(&self.shared, from, up_to)
     }
 
+    /// The base offset of the segment after the one that holds `offset`.
+    pub(crate) fn next_segment_base(&self, offset: Offset) -> Option<Offset> {
+        read::cold::next_base(&self.shared, offset)
+    }
+
     /// The largest leader epoch at or below `epoch` and the offset behind its last record.
     #[must_use]
     pub fn epoch_end(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {

@@ -28,7 +28,7 @@ use crate::{
         OfflinePartitions, OpenLogs, Outlet, Replication, Request, Shard, ShardSetup,
         calls::CallResponse,
         failure::Failure,
-        frame::{CallResultCode, Frame, Header, partition_of},
+        frame::{CallResultCode, Frame, Header, key_of, partition_of},
         message::{Arrival, Envelope, ShardMessage},
         query::OpenLog,
     },
@@ -193,6 +193,12 @@ impl Message {
             ShardMessage::Claimed { from, token, batch } => Self::Claimed { from, token, batch },
             ShardMessage::Usage(used) => Self::Usage(used),
             ShardMessage::Stop => Self::Stop,
+            // These queues have no strict read. The asking shard drops a batch that is too large.
+            ShardMessage::StrictRead { from, token, partition, read, watch } => {
+                let (partition, counts) = (key_of(partition), false);
+                let frame = Frame::encode(&Header::Read { token, partition, read, counts, watch });
+                Self::Data { from, frame, payload: Chain::new() }
+            }
             ShardMessage::Request { from, token, request } => {
                 let (partition, request) = (NO_PARTITION, Box::new(request));
                 Self::TransactionRequest { from, token, partition, request }

@@ -48,6 +48,10 @@ impl Acquisition {
         self.session
     }
 
+    pub(crate) fn records_left(&self) -> i64 {
+        self.limits.max_records
+    }
+
     pub(crate) fn is_full(&self) -> bool {
         self.limits.max_records <= 0
     }

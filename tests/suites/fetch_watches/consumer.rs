@@ -40,6 +40,8 @@ pub(super) struct Consumer {
     known: BTreeMap<Key, Told>,
     fetches: usize,
     rack: &'static str,
+    max_bytes: i32,
+    partition_bytes: i32,
 }
 
 impl Consumer {
@@ -48,7 +50,22 @@ impl Consumer {
             if has_session { FetchSession { id: 0, epoch: 0 } } else { FetchSession::NONE };
         let (positions, sent, known, fetches, rack) = Default::default();
         let connection = Connection::open(broker).expect("it accepts");
-        Self { connection, session, positions, sent, known, fetches, rack }
+        let (max_bytes, partition_bytes) = (i32::MAX, 1 << 20);
+        Self {
+            connection,
+            session,
+            positions,
+            sent,
+            known,
+            fetches,
+            rack,
+            max_bytes,
+            partition_bytes,
+        }
+    }
+
+    pub(super) fn with_limits(self, max_bytes: i32, partition_bytes: i32) -> Self {
+        Self { max_bytes, partition_bytes, ..self }
     }
 
     pub(super) fn in_rack(self, rack: &'static str) -> Self {
@@ -75,7 +92,7 @@ impl Consumer {
         asked.rotate_left(first);
         let partitions: Vec<_> = asked
             .iter()
-            .map(|(key, offset)| FetchPartition::new(key.1, **offset, 1 << 20))
+            .map(|(key, offset)| FetchPartition::new(key.1, **offset, self.partition_bytes))
             .collect();
         let dropped: Vec<_> =
             self.sent.keys().filter(|it| !self.positions.contains_key(it)).collect();
@@ -84,6 +101,7 @@ impl Consumer {
         let request = FetchRequest {
             max_wait_ms,
             min_bytes,
+            max_bytes: self.max_bytes,
             session: self.session,
             rack_id: self.rack.into(),
             topics: Grouped::Values { topics: &topics, partitions: &partitions },

@@ -1,5 +1,6 @@
 //! A fetch costs what has changed, and misses no change.
 
+mod backlog;
 mod consumer;
 pub(crate) mod counters;
 mod model;

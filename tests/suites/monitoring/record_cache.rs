@@ -1,6 +1,6 @@
 //! The record cache of a real broker: what the kernel and the metrics say about its disk reads.
 
-use std::{fs, process::Command, thread};
+use std::{process::Command, thread};
 
 use millrace_tests::{
     cgroup::Cgroup,
@@ -22,11 +22,7 @@ fn write(broker: &Broker, records: u8) {
 
 /// Four consumers read everything at once. Returns the bytes that the broker has read from disk.
 fn read(broker: &Broker, records: u8) -> u64 {
-    let disk_bytes = || -> u64 {
-        let counters = fs::read_to_string(format!("/proc/{}/io", broker.pid())).expect("it runs");
-        let line = counters.lines().find_map(|line| line.strip_prefix("read_bytes: "));
-        line.and_then(|bytes| bytes.parse().ok()).expect("the kernel counts them")
-    };
+    let disk_bytes = || kernel::disk_read_bytes(broker.pid()).expect("it runs");
     let (before, address) = (disk_bytes(), broker.address());
     let consume = || {
         let mut link = Connection::open(address).expect("it answers");

@@ -1,8 +1,11 @@
-//! A share fetch visits only the partitions that have records.
+//! A share fetch visits only the partitions that have records, and reads little more than it takes.
 
 use std::time::Instant;
 
-use millrace_tests::broker::Options;
+use millrace_tests::{
+    broker::Options,
+    kernel::{Signal, disk_read_bytes},
+};
 
 use super::{Consumer, FOR_EVER_MS, TOPIC, connect, eventually, locks, start_with};
 use crate::fetch_watches::counters::{Counters, VISITS};
@@ -26,4 +29,22 @@ fn a_record_costs_one_visit_and_wakes_a_worker_in_any_partition() {
     let visits = counters.now([VISITS])[0] - before;
     let checks = started.elapsed().as_secs() / TOKEN_CHECK_SECONDS;
     assert!((200..=200 + 40 * checks).contains(&visits), "{visits} visits, {checks} checks");
+}
+
+#[test]
+fn a_fetch_of_few_records_reads_few_from_disk() {
+    let options = Options::default().with("millrace.scrub.bytes.per.second", "0");
+    let (mut broker, address) = start_with(options, 8, &[]);
+    let mut producer = connect(address);
+    for index in (0..8).cycle().take(8 * 12) {
+        producer.produce(TOPIC, index, &[0; 25_000]).expect("stored");
+    }
+    broker.stop(Signal::Terminate);
+    broker.restart();
+    let mut worker = Consumer::limited(address, 2);
+    worker.take();
+    let before = disk_read_bytes(broker.pid()).expect("it runs");
+    (0..6).for_each(|_| drop(worker.take()));
+    let read = disk_read_bytes(broker.pid()).expect("it runs") - before;
+    assert!((1..4 * 6 * 50_000).contains(&read), "{read} bytes");
 }

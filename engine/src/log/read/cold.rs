@@ -6,7 +6,7 @@
 
 use std::{io, rc::Rc};
 
-use super::{ColdRead, order::Order, prefetch, read_cached};
+use super::{ColdRead, extent::Extent, order::Order, prefetch, read_cached};
 use crate::{
     batch::{HEADER_BYTES, Header, checksum},
     error::{Error, Kind, Result},
@@ -37,9 +37,6 @@ use crate::{
     types::Offset,
 };
 
-/// A first read takes at least this much, so that an index interval is skipped in one.
-const FIRST_READ_BYTES: usize = 16 << 10;
-
 /// A segment as a reader needs it.
 struct Source<F> {
     file: Rc<F>,
@@ -60,6 +57,9 @@ pub(crate) async fn read_cold<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead) ->
     };
     if let Some(batches) = read_cached(shared, read) {
         return Ok(batches);
+    }
+    if Extent::new(read, shared.state.borrow().last_seen).is_refused() {
+        return Ok(Chain::new());
     }
     let chain = match read_segment(shared, read, shared.volume.record_cache()).await {
         Err(error) if error.kind() == Kind::Retry => Chain::new(),
@@ -103,7 +103,8 @@ async fn read_segment<E: Env>(
         };
         let (base, generation) = (source.base, source.generation);
         let mut walk = Walk::new(source, from, &shared.pool, ahead.take());
-        let chain = match walk.collect(read.max_bytes, read.up_to).await {
+        let mut extent = Extent::new(read, shared.state.borrow().last_seen);
+        let chain = match walk.collect(&mut extent, read.up_to).await {
             Ok(_) if shared.state.borrow().tasks.recycler.may_have_reused(base) => continue,
             Ok(chain) => chain,
             Err(error) if is_out_of_memory(&error) && !evicted => {
@@ -121,6 +122,7 @@ async fn read_segment<E: Env>(
                 return Err(error);
             }
         };
+        shared.state.borrow_mut().last_seen = extent.last();
         if !chain.is_empty() {
             shared.volume.read_counts().miss(&chain);
             if let Some(cache) = cache.filter(|_| is_current(shared, base, generation)) {
@@ -133,9 +135,9 @@ async fn read_segment<E: Env>(
             }
             return Ok(chain);
         }
-        // The offset lies in a gap at the end of the segment.
+        // Unless its batch is too large, the offset lies in a gap at the end of the segment.
         match next_base(shared, base) {
-            Some(next) if next < read.up_to => from = next,
+            Some(next) if next < read.up_to && !extent.is_refused() => from = next,
             _ => return Ok(chain),
         }
     }
@@ -178,7 +180,7 @@ fn report_if_too_large<E: Env>(shared: &Shared<E>, walk: &Walk<'_, FileOf<E>>, e
     }
 }
 
-fn next_base<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Option<Offset> {
+pub(crate) fn next_base<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Option<Offset> {
     let state = shared.state.borrow();
     let next = state.segments.partition_point(|segment| segment.base <= base);
     state.segments.get(next).map(|segment| segment.base)
@@ -428,8 +430,8 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     /// Where memory is short or the file is corrupt, the whole batches before that are the answer,
     /// and who asks for the next one hears of it; only the first batch may go into the last quarter
     /// of the buffers.
-    async fn collect(&mut self, max_bytes: usize, up_to: Offset) -> io::Result<Chain> {
-        let walked = self.walk(max_bytes, up_to).await;
+    async fn collect(&mut self, extent: &mut Extent, up_to: Offset) -> io::Result<Chain> {
+        let walked = self.walk(extent, up_to).await;
         let (Some(first), Some(ResponseEnd { mut end, .. })) = (self.first, self.reached) else {
             return walked.map(|()| Chain::new());
         };
@@ -467,10 +469,9 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         Ok(self.chain.sub(first..at))
     }
 
-    /// Finds the batches of the answer: of `max_bytes` but one at least, none that ends behind
-    /// `up_to`.
-    async fn walk(&mut self, max_bytes: usize, up_to: Offset) -> io::Result<()> {
-        while let Some(batch) = self.next(max_bytes).await? {
+    /// Finds the batches that `extent` takes and that end at or before `up_to`.
+    async fn walk(&mut self, extent: &mut Extent, up_to: Offset) -> io::Result<()> {
+        while let Some(batch) = self.next(extent).await? {
             if self.first.is_none() && batch.next <= self.from {
                 self.skip(&batch);
                 continue;
@@ -480,12 +481,13 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             }
             let first = *self.first.get_or_insert(self.at);
             let end = self.at + batch.bytes;
-            let is_full = end - first > max_bytes && self.at > first;
+            let is_full = !extent.take(batch.bytes, batch.next);
             if is_full || batch.next > up_to {
-                if self.reached.is_none() && !self.source.order.is_certain() {
+                if self.reached.is_none() && !extent.is_refused() && !self.source.order.is_certain()
+                {
                     // Nothing to answer, by offsets that may be corrupt.
                     self.at = end;
-                    self.next(max_bytes).await?;
+                    self.next(extent).await?;
                 }
                 break;
             }
@@ -496,7 +498,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             self.at = end;
             if self.source.order.is_certain() {
                 self.believe();
-                if end - first >= max_bytes {
+                if extent.is_complete() {
                     break;
                 }
             }
@@ -533,7 +535,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     }
 
     /// The batch at `at`; `None` at the end of the segment.
-    async fn next(&mut self, max_bytes: usize) -> io::Result<Option<WalkedBatch>> {
+    async fn next(&mut self, extent: &Extent) -> io::Result<Option<WalkedBatch>> {
         let position = self.source.position + self.at as u64;
         if position >= self.source.size {
             if !self.source.order.is_complete() {
@@ -543,7 +545,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             return Ok(None);
         }
         while self.chain.len() < self.at + HEADER_BYTES {
-            self.load(max_bytes.max(FIRST_READ_BYTES)).await?;
+            self.load(extent.bytes_to_load(self.at + HEADER_BYTES - self.chain.len())).await?;
         }
         let header = Header::from_chain(&self.chain, self.at)
             .filter(Header::is_plausible)

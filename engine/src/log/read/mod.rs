@@ -7,6 +7,7 @@
 
 pub(crate) mod cache_check;
 pub(crate) mod cold;
+mod extent;
 pub(crate) mod order;
 pub(crate) mod prefetch;
 pub(crate) mod timestamps;
@@ -38,9 +39,25 @@ pub struct ColdRead {
     from: Offset,
     max_bytes: usize,
     up_to: Offset,
+    is_strict: bool,
+    enough: Offset,
 }
 
 impl ColdRead {
+    /// A strict read returns nothing from disk if its first batch exceeds the size limit.
+    pub(crate) fn strict_if(self, is_strict: bool) -> Self {
+        Self { is_strict, ..self }
+    }
+
+    pub(crate) fn is_strict(self) -> bool {
+        self.is_strict
+    }
+
+    /// Lets the read end once it has the records before offset `enough`.
+    pub(crate) fn enough_at(self, enough: Offset) -> Self {
+        Self { enough, ..self }
+    }
+
     /// The offset before which the read ends.
     pub(crate) fn end(self) -> Offset {
         self.up_to
@@ -78,7 +95,13 @@ pub(crate) fn read_tail<E: Env>(
     if state.tail.first_offset().is_none_or(|first| from < first) {
         let up_to = up_to.min(state.writer.end());
         return if from < up_to {
-            Read::Cold(ColdRead { from, max_bytes, up_to })
+            Read::Cold(ColdRead {
+                from,
+                max_bytes,
+                up_to,
+                is_strict: false,
+                enough: Offset(i64::MAX),
+            })
         } else {
             Read::Empty
         };

@@ -70,6 +70,16 @@ pub(crate) struct State<E: Env> {
     pub(crate) dense_from: Offset,
     pub(crate) writer: Writer,
     pub(crate) tasks: Tasks,
+    /// The batch at which the last cold read has stopped.
+    pub(crate) last_seen: Option<SeenBatch>,
+}
+
+/// The size of the batch that a read of the offsets in `from..end` begins with.
+#[derive(Clone, Copy)]
+pub(crate) struct SeenBatch {
+    pub(crate) from: Offset,
+    pub(crate) end: Offset,
+    pub(crate) bytes: usize,
 }
 
 impl<E: Env> State<E> {
@@ -91,6 +101,7 @@ impl<E: Env> State<E> {
             writer: Writer::new(tail.end(), offsets.log_end()),
             tasks: Tasks::new(tail.end(), offsets.log_end()),
             tail,
+            last_seen: None,
             producers: Producers::default(),
             epochs: EpochCache::default(),
             dense_from: Offset(0),

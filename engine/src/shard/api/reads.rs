@@ -1,7 +1,8 @@
 //! Reads partitions of all shards for a fetch, without waiting for records.
 //!
 //! By KIP-74, the first batch of the first non-empty partition is returned even if it exceeds the
-//! size limits, so a consumer always makes progress.
+//! size limits, so a consumer always makes progress. All other reads are strict, so that a fetch
+//! reads from disk only what it can return.
 
 use smallvec::SmallVec;
 
@@ -18,10 +19,12 @@ use crate::{
         failure::Failure,
         messaging::{
             frame::{Header, ReadCode, key_of},
+            message::ShardMessage,
             postbox::Waiter,
         },
         partition::reads::Reading,
         sync::join::{Join, Slot},
+        values::fetched::ReadMode,
     },
     types::{Offset, ProducerId, ShardId, TopicPartition},
 };
@@ -123,7 +126,7 @@ impl<E: Env> Shard<E> {
         for (index, one) in wanted.iter().enumerate() {
             let slot = join.slot(index);
             if one.owner != self.id() {
-                self.ask_read(one, one.read, true, slot).await;
+                self.ask_read(one, one.read, ReadMode::Count, slot).await;
                 continue;
             }
             let counted = self.find(one.partition).map(|partition| {
@@ -140,14 +143,21 @@ impl<E: Env> Shard<E> {
     /// Reads every partition once, within `max_bytes` together.
     pub(super) async fn read_all(&self, wanted: &[Visit], max_bytes: usize) -> FetchedAll {
         let mut fetched = FetchedAll::new();
-        let mut kept_bytes = 0;
+        let mut room = Room { left_bytes: max_bytes, kept_bytes: 0 };
         while fetched.len() < wanted.len() {
             let rest = &wanted[fetched.len()..];
             // A round allocates for all partitions that it is given, and may read only one.
             let rest = &rest[..rest.len().min(limits::PARTITIONS_READ_AT_ONCE)];
-            let mut round = self.read_some(rest, kept_bytes, max_bytes).await;
+            let mut round = self.read_some(rest, room).await;
             assert!(!round.is_empty(), "each round brings the answer forward");
-            kept_bytes = keep_within(&mut round, rest, kept_bytes, max_bytes);
+            for (result, one) in round.iter_mut().zip(rest) {
+                // It was read before the earlier partitions had turned out to be empty.
+                if room.kept_bytes == 0 && result.is_withheld() {
+                    *result =
+                        Box::pin(self.read_some(std::slice::from_ref(one), room)).await.remove(0);
+                }
+                room.keep(result, one);
+            }
             if fetched.is_empty() {
                 fetched = round;
             } else {
@@ -160,39 +170,26 @@ impl<E: Env> Shard<E> {
 
     /// Reads as many of `wanted`, from the first on, as fit into the rest of the response. A read
     /// on another shard counts with its full limit until its response arrives.
-    async fn read_some(&self, wanted: &[Visit], kept_bytes: usize, max_bytes: usize) -> FetchedAll {
-        let (mut left_bytes, mut asked_bytes) = (max_bytes.saturating_sub(kept_bytes), 0);
-        let mut is_begun = kept_bytes > 0;
-        let mut is_asking = false;
+    async fn read_some(&self, wanted: &[Visit], mut room: Room) -> FetchedAll {
+        let (mut asked_bytes, mut is_asking, mut count) = (0, false, 0);
         let join = Join::new(wanted.len());
-        let mut count = 0;
         for (index, one) in wanted.iter().enumerate() {
-            let room = left_bytes.saturating_sub(asked_bytes);
-            if room == 0 && is_asking {
+            let free_bytes = room.left_bytes.saturating_sub(asked_bytes);
+            let max_bytes = one.read.max_bytes.min(u32::try_from(free_bytes).unwrap_or(u32::MAX));
+            if is_asking && (max_bytes < one.read.max_bytes || max_bytes == 0) {
                 break;
             }
-            let mut read = one.read;
-            read.max_bytes = read.max_bytes.min(u32::try_from(room).unwrap_or(u32::MAX));
-            // If no records fit, only the offsets are returned. The first read returns at least one
-            // batch.
-            let looks = read.max_bytes == 0 && is_begun;
+            let is_first = room.kept_bytes == 0 && !is_asking;
+            let mode = if is_first { ReadMode::AtLeastOne } else { ReadMode::Strict };
+            let read = ReadSpec { max_bytes, ..one.read };
             if one.owner == self.id() {
-                let mut fetched = self.read_here(one, &read, looks).await;
-                if fetched.records.len() > read.max_bytes as usize {
-                    if is_begun {
-                        fetched.records = Chain::new();
-                    } else if is_asking {
-                        // The outstanding reads decide whether this batch is the response's first.
-                        break;
-                    }
-                }
-                left_bytes = left_bytes.saturating_sub(fetched.records.len());
-                is_begun |= !fetched.records.is_empty();
+                let mut fetched = self.read_here(one, &read, mode).await;
+                room.keep(&mut fetched, one);
                 join.slot(index).fulfil(fetched);
             } else {
-                asked_bytes += read.max_bytes as usize;
-                is_asking |= !looks;
-                self.ask_read(one, read, looks, join.slot(index)).await;
+                asked_bytes += max_bytes as usize;
+                is_asking |= is_first || max_bytes > 0;
+                self.ask_read(one, read, mode, join.slot(index)).await;
             }
             count = index + 1;
         }
@@ -200,17 +197,21 @@ impl<E: Env> Shard<E> {
         join.wait().await.into_iter().take(count).map(or_not_owner).collect()
     }
 
-    async fn read_here(&self, one: &Visit, read: &ReadSpec, looks: bool) -> Fetched {
+    async fn read_here(&self, one: &Visit, read: &ReadSpec, mode: ReadMode) -> Fetched {
         let Some(found) = self.find(one.partition) else {
             return Fetched::of_failure(self.absence(one.partition));
         };
         found.visit(self.id(), one.watch);
-        if looks { found.look(read) } else { found.read(read).await }
+        found.read(read, mode).await
     }
 
-    async fn ask_read(&self, one: &Visit, read: ReadSpec, counts: bool, slot: Slot<Fetched>) {
-        let (partition, watch) = (key_of(one.partition), one.watch);
+    async fn ask_read(&self, one: &Visit, read: ReadSpec, mode: ReadMode, slot: Slot<Fetched>) {
+        let Visit { partition, watch, .. } = *one;
         let message = |token| {
+            if mode == ReadMode::Strict {
+                return ShardMessage::StrictRead { from: self.id(), token, partition, read, watch };
+            }
+            let (partition, counts) = (key_of(partition), mode == ReadMode::Count);
             let header = Header::Read { token, partition, read, counts, watch };
             self.postbox().frame(&header, Chain::new())
         };
@@ -225,7 +226,7 @@ impl<E: Env> Shard<E> {
         token: u64,
         partition: TopicPartition,
         read: ReadSpec,
-        counts: bool,
+        mode: ReadMode,
         watch: u64,
     ) {
         let Some(partition) = self.find(partition) else {
@@ -233,10 +234,7 @@ impl<E: Env> Shard<E> {
             return self.post_read(to, token, failed);
         };
         partition.visit(to, watch);
-        if counts {
-            return self.post_read(to, token, partition.count(&read));
-        }
-        match partition.read_memory(&read) {
+        match partition.read_memory(&read, mode) {
             Reading::Done(fetched) => self.post_read(to, token, fetched),
             Reading::Cold(begun, cold, aborted) => {
                 let shard = self.clone();
@@ -265,25 +263,30 @@ fn or_not_owner(response: Option<Fetched>) -> Fetched {
     response.unwrap_or_else(|| Fetched::of_failure(Failure::NotOwner))
 }
 
-/// Drops whole batches that exceed the limits of the response and of its partitions, in order of
-/// priority. Returns the bytes that are kept, including `kept_before`. The response's first batch
-/// is kept whatever its size, so that a consumer always makes progress (KIP-74).
-fn keep_within(
-    fetched: &mut [Fetched],
-    wanted: &[Visit],
-    kept_before: usize,
-    max_bytes: usize,
-) -> usize {
-    let mut kept = kept_before;
-    for (one, wanted) in fetched.iter_mut().zip(wanted) {
-        let left = max_bytes.saturating_sub(kept).min(wanted.read.max_bytes as usize);
-        if one.records.len() > left {
-            let whole = whole_batches(&one.records, left, kept == 0);
-            one.records = one.records.sub(0..whole);
+/// The space in a response.
+#[derive(Clone, Copy)]
+struct Room {
+    left_bytes: usize,
+    kept_bytes: usize,
+}
+
+impl Room {
+    /// Adds the next partition's result, without the batches that exceed its limit or the
+    /// response's. The response's first batch is kept whatever its size.
+    fn keep(&mut self, fetched: &mut Fetched, wanted: &Visit) {
+        let own_limit = wanted.read.max_bytes as usize;
+        let limit = self.left_bytes.min(own_limit);
+        if fetched.records.len() > limit {
+            let whole = whole_batches(&fetched.records, limit, self.kept_bytes == 0);
+            fetched.records = fetched.records.sub(0..whole);
         }
-        kept += one.records.len();
+        self.kept_bytes += fetched.records.len();
+        self.left_bytes = self.left_bytes.saturating_sub(fetched.records.len());
+        // A search for smaller batches could cost a disk request for each further partition.
+        if fetched.is_withheld() && self.left_bytes < own_limit.min(self.kept_bytes) {
+            self.left_bytes = 0;
+        }
     }
-    kept
 }
 
 /// Length of the whole batches that fit into `max_bytes`, the first one at any rate if `needs_one`.

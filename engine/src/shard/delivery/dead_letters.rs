@@ -143,7 +143,8 @@ impl<'a, E: Env> LetterWriter<'a, E> {
     /// The batches from `offset` on, and the later offset up to which they are complete.
     async fn read_source(&self, offset: i64) -> Option<(Chain, i64)> {
         let partition = self.deliveries.led(self.key.0).ok()?;
-        match read(&partition, offset, partition.log().offsets().high_watermark()).await.ok()? {
+        let end = partition.log().offsets().high_watermark();
+        match read(&partition, offset, end, 1).await.ok()? {
             Found::Batches(batches, _) => {
                 let end = headers(&batches).last()?.1.next_offset();
                 Some((batches, end.0))

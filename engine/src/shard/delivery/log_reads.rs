@@ -13,6 +13,7 @@ use crate::{
     shard::{
         failure::Failure,
         partition::{Partition, remote::reads::RemoteRead},
+        values::fetched::ReadMode,
     },
     types::Offset,
 };
@@ -93,14 +94,17 @@ pub(super) async fn unchanged_until<E: Env>(
 }
 
 /// Reads one chunk. A share fetch takes few records, so its `max_bytes` would read far too much.
+/// A read from disk also ends once it has `max_records`.
 pub(super) async fn read<E: Env>(
     partition: &Partition<E>,
     from: i64,
     up_to: Offset,
+    max_records: i64,
 ) -> Result<Found, Failure> {
     let (log, aborted) = (partition.log(), partition.log().aborted());
     let before_log = || {
-        let read = partition.tier().read(Offset(from), READ_CHUNK_BYTES, up_to, false);
+        let read =
+            partition.tier().read(Offset(from), READ_CHUNK_BYTES, up_to, ReadMode::AtLeastOne);
         let deleted_end = partition.readable_start().unwrap_or_default();
         match read {
             RemoteRead::Ready(batches, aborted) => Some(Ok(Found::Batches(batches, aborted))),
@@ -115,7 +119,7 @@ pub(super) async fn read<E: Env>(
     let cold = match log.read(Offset(from), READ_CHUNK_BYTES, up_to) {
         Read::Ready(batches) => return Ok(Found::Batches(batches, aborted)),
         Read::Empty | Read::OutOfRange => return before_log().unwrap_or(Ok(Found::Nothing)),
-        Read::Cold(cold) => cold,
+        Read::Cold(cold) => cold.enough_at(Offset(from.saturating_add(max_records))),
     };
     let mut result = Box::pin(log.read_cold(cold)).await;
     if result.as_ref().is_ok_and(Chain::is_empty) {

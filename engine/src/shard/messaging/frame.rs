@@ -126,7 +126,7 @@ pub struct PartitionKey {
     pub partition: i32,
 }
 
-pub(in crate::shard) fn key_of(partition: TopicPartition) -> PartitionKey {
+pub(crate) fn key_of(partition: TopicPartition) -> PartitionKey {
     PartitionKey { topic: partition.topic.0, partition: partition.partition.0 }
 }
 

@@ -9,8 +9,11 @@ use crate::{
     },
     meta::Image,
     quota::Usage,
-    shard::{messaging::frame::Frame, values::produce::ClaimedBatch},
-    types::ShardId,
+    shard::{
+        messaging::frame::{Frame, ReadSpec},
+        values::produce::ClaimedBatch,
+    },
+    types::{ShardId, TopicPartition},
 };
 
 pub use crate::released::shard::Message;
@@ -85,4 +88,19 @@ pub enum ShardMessage {
     Usage(Arc<[Usage]>),
     /// Drain, flush, close and end, from the control thread.
     Stop,
+    /// A read that returns nothing if its first batch exceeds the limit. Its response is that of
+    /// any other read.
+    #[non_exhaustive]
+    StrictRead {
+        /// The requesting shard.
+        from: ShardId,
+        /// The asking shard's token.
+        token: u64,
+        /// The partition.
+        partition: TopicPartition,
+        /// What to read.
+        read: ReadSpec,
+        /// The watch that fires when the partition changes, or zero.
+        watch: u64,
+    },
 }

@@ -10,7 +10,11 @@ use crate::{
     log::{AbortedIndex, ColdRead, Read},
     planted::{AnyBug, is_planted},
     replica::Leader,
-    shard::{failure::Failure, messaging::frame::ReadSpec, values::fetched::Fetched},
+    shard::{
+        failure::Failure,
+        messaging::frame::ReadSpec,
+        values::fetched::{Fetched, ReadMode},
+    },
     types::{LeaderEpoch, NodeId, Offset},
 };
 
@@ -24,8 +28,8 @@ pub(in crate::shard) enum Reading {
 
 impl<E: Env> Partition<E> {
     /// Reads what is readable now: whole batches, from memory or, for the old part, from disk.
-    pub(in crate::shard) async fn read(&self, read: &ReadSpec) -> Fetched {
-        match self.read_memory(read) {
+    pub(in crate::shard) async fn read(&self, read: &ReadSpec, mode: ReadMode) -> Fetched {
+        match self.read_memory(read, mode) {
             Reading::Done(fetched) => fetched,
             // Boxed, so that a fetch from memory does not allocate the state of a disk read.
             Reading::Cold(begun, cold, aborted) => {
@@ -35,16 +39,22 @@ impl<E: Env> Partition<E> {
     }
 
     /// The part of a read that waits for nothing: all of it, unless the bytes are on disk.
-    pub(in crate::shard) fn read_memory(&self, read: &ReadSpec) -> Reading {
-        let mut fetched = self.look(read);
-        if fetched.is_final() {
+    pub(in crate::shard) fn read_memory(&self, read: &ReadSpec, mode: ReadMode) -> Reading {
+        if mode == ReadMode::Count {
+            return Reading::Done(self.count(read));
+        }
+        let (mut fetched, is_strict) = (self.look(read), mode == ReadMode::Strict);
+        if fetched.is_final() || (is_strict && read.max_bytes == 0) {
             return Reading::Done(fetched);
         }
-        let Some(from) = self.read_bucket(read, &mut fetched, false) else {
+        let Some(from) = self.read_bucket(read, &mut fetched, mode) else {
             return Reading::Done(fetched);
         };
         let up_to = self.readable_end(read);
         match self.log().read(from, read.max_bytes as usize, up_to) {
+            Read::Ready(chain) if is_strict && chain.len() > read.max_bytes as usize => {
+                fetched.withhold()
+            }
             Read::Ready(chain) => {
                 assert!(!chain.is_empty(), "a ready read holds a batch at least");
                 let aborted = self.aborted_for(read);
@@ -55,7 +65,9 @@ impl<E: Env> Partition<E> {
             Read::Empty => {}
             Read::OutOfRange if self.is_yet_to_be_copied(from) => {}
             Read::OutOfRange => fetched = fetched.failed(Failure::OffsetOutOfRange),
-            Read::Cold(cold) => return Reading::Cold(fetched, cold, self.aborted_for(read)),
+            Read::Cold(cold) => {
+                return Reading::Cold(fetched, cold.strict_if(is_strict), self.aborted_for(read));
+            }
         }
         Reading::Done(fetched)
     }
@@ -66,12 +78,13 @@ impl<E: Env> Partition<E> {
         &self,
         read: &ReadSpec,
         fetched: &mut Fetched,
-        is_trial: bool,
+        mode: ReadMode,
     ) -> Option<Offset> {
         let (from, max_bytes) = (Offset(read.offset), read.max_bytes as usize);
-        match self.tier().read(from, max_bytes, self.readable_end(read), is_trial) {
+        match self.tier().read(from, max_bytes, self.readable_end(read), mode) {
             RemoteRead::Local(from) => return Some(from),
-            RemoteRead::Ready(..) if is_trial => fetched.readable_bytes = max_bytes,
+            RemoteRead::Ready(..) if mode == ReadMode::Count => fetched.readable_bytes = usize::MAX,
+            RemoteRead::Ready(batches, _) if batches.is_empty() => fetched.withhold(),
             RemoteRead::Ready(batches, aborted) => {
                 fetched.set_records(
                     batches,
@@ -118,7 +131,12 @@ impl<E: Env> Partition<E> {
     ) -> Fetched {
         loop {
             match self.log().read_cold(cold).await {
-                Ok(chain) if chain.is_empty() => return begun,
+                Ok(chain) if chain.is_empty() => {
+                    if cold.is_strict() {
+                        begun.withhold();
+                    }
+                    return begun;
+                }
                 Ok(chain) => match self.accept(read, &mut begun, chain, &aborted) {
                     Some(next) => cold = next,
                     None => return begun,
@@ -127,7 +145,7 @@ impl<E: Env> Partition<E> {
                 Err(_) if Offset(read.offset) < self.log().offsets().log_start() => {
                     let mut again = self.look(read);
                     if !again.is_final() {
-                        self.read_bucket(read, &mut again, false);
+                        self.read_bucket(read, &mut again, ReadMode::AtLeastOne);
                     }
                     return again;
                 }
@@ -144,14 +162,17 @@ impl<E: Env> Partition<E> {
         }
     }
 
-    /// How much a read could bring, without reading.
+    /// The bytes after the reader's offset, without reading. Records in an older segment or in the
+    /// bucket satisfy any minimum, as in Kafka: new records would not make their read longer.
     pub(in crate::shard) fn count(&self, read: &ReadSpec) -> Fetched {
         let mut fetched = self.look(read);
         if !fetched.is_final()
-            && let Some(from) = self.read_bucket(read, &mut fetched, true)
+            && let Some(from) = self.read_bucket(read, &mut fetched, ReadMode::Count)
         {
-            let bytes = self.log().bytes_between(from, self.readable_end(read));
-            fetched.readable_bytes = bytes.min(read.max_bytes as usize);
+            let (log, end) = (self.log(), self.readable_end(read));
+            let is_older = log.next_segment_base(from).is_some_and(|next| next < end);
+            fetched.readable_bytes =
+                if is_older { usize::MAX } else { log.bytes_between(from, end) };
         }
         fetched
     }

@@ -11,6 +11,7 @@ use crate::{
         },
         partition::{Partition, reply::ProduceReply},
         requests::Stop,
+        values::fetched::ReadMode,
     },
     types::ShardId,
 };
@@ -28,6 +29,9 @@ impl<E: Env> Shard<E> {
             ShardMessage::Data { from, frame, payload } => {
                 let header = frame.decode().expect("frames are made in this process");
                 self.take_frame(from, header, payload);
+            }
+            ShardMessage::StrictRead { from, token, partition, read, watch } => {
+                self.answer_read(from, token, partition, read, ReadMode::Strict, watch);
             }
             ShardMessage::Image(image) => self.receive_image(image),
             ShardMessage::Follower(socket) => self.accept_follower(socket),
@@ -54,7 +58,8 @@ impl<E: Env> Shard<E> {
             }
             Header::Produced { token, result } => self.produced(token, result),
             Header::Read { token, partition, read, counts, watch } => {
-                self.answer_read(from, token, partition_of(partition), read, counts, watch);
+                let mode = if counts { ReadMode::Count } else { ReadMode::AtLeastOne };
+                self.answer_read(from, token, partition_of(partition), read, mode, watch);
             }
             Header::ReadDone { token, result } => self.read_done(token, result, payload),
             Header::Moved { watch } => self.inner.partitions.watches().wake(watch),

@@ -7,6 +7,17 @@ use crate::{
     types::{Offset, ProducerId},
 };
 
+/// How a read treats its size limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::shard) enum ReadMode {
+    /// It returns the first batch whatever its size.
+    AtLeastOne,
+    /// It withholds a first batch that exceeds the limit, and does not read it from disk.
+    Strict,
+    /// It only counts the readable bytes.
+    Count,
+}
+
 /// What a fetch found in one partition.
 #[derive(Clone, Debug)]
 pub struct Fetched {
@@ -28,7 +39,7 @@ pub struct Fetched {
     pub diverging: Option<Box<(i32, i64)>>,
     /// Whether nothing was read because the reader is to go to its preferred replica.
     pub is_redirected: bool,
-    /// Bytes that could be read, where only that was asked.
+    /// The result of a count. After a read, it is above zero if records were withheld.
     pub(in crate::shard) readable_bytes: usize,
 }
 
@@ -63,6 +74,15 @@ impl Fetched {
         let aborted = aborted.within(&records);
         self.aborted = (!aborted.is_empty()).then(|| aborted.into());
         self.records = records;
+    }
+
+    /// Notes that a strict read has left out the partition's records.
+    pub(in crate::shard) fn withhold(&mut self) {
+        self.readable_bytes = 1;
+    }
+
+    pub(in crate::shard) fn is_withheld(&self) -> bool {
+        self.readable_bytes > 0
     }
 
     /// Whether waiting cannot help, because the reader must act first.

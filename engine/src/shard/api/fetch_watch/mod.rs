@@ -3,7 +3,7 @@
 //! another way than before.
 //!
 //! As in Kafka, a fetch ends when `min_bytes` are readable, a partition has an error, or
-//! `max_wait_ms` has passed. It never polls.
+//! `max_wait_ms` has passed. It also ends if waiting could add nothing. It never polls.
 
 mod positions;
 mod registration;
@@ -155,7 +155,10 @@ impl<E: Env> FetchWatch<E> {
         loop {
             let is_time_up = self.shard.env().monotonic_ns() >= deadline_ns;
             self.begin_round();
-            if !counts || is_time_up || Box::pin(self.is_due(rules.min_bytes)).await {
+            if !counts
+                || is_time_up
+                || Box::pin(self.is_due(rules.min_bytes.min(rules.max_bytes))).await
+            {
                 let fetched = self.read(rules.max_bytes).await;
                 let bytes: usize = fetched.iter().map(|one| one.records.len()).sum();
                 // What was due by its count is not judged again: whole batches may come to less.
@@ -224,7 +227,7 @@ impl<E: Env> FetchWatch<E> {
         fetched
     }
 
-    /// Whether enough can be read, or something is wrong, by counting alone.
+    /// Whether enough is readable, every partition has reached its limit, or something is wrong.
     async fn is_due(&mut self, min_bytes: usize) -> bool {
         let visits = self.visits(|it| !it.is_at_end() && it.counted.is_none()).await;
         let mut is_final = false;
@@ -235,7 +238,10 @@ impl<E: Env> FetchWatch<E> {
             is_final |= counted.is_final();
         }
         let counts = self.positions.pending().filter_map(|it| it.counted);
-        is_final || counts.map(u64::from).sum::<u64>() >= min_bytes as u64
+        let is_at_limit = |it: &&Position| it.counted >= Some(it.wanted.read.max_bytes.max(1));
+        let is_full =
+            self.positions.pending().filter(is_at_limit).count() == self.positions.wanted();
+        is_final || is_full || counts.map(u64::from).sum::<u64>() >= min_bytes as u64
     }
 }
 

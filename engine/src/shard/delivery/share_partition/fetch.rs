@@ -65,6 +65,7 @@ impl<E: Env> SharePartition<E> {
         let (partition, settings) = (self.partition()?, self.settings());
         let mut from = partition.readable_start().unwrap_or_default().0;
         self.change(|records, _| records.skip(0..from));
+        let mut is_skipping = false;
         for _ in 0..SHARE_READS_PER_VISIT {
             let end = readable_end(&partition, &settings);
             let next = self.records.borrow().next_available(from, &settings);
@@ -73,7 +74,8 @@ impl<E: Env> SharePartition<E> {
             if is_remote && !receipt.has_memory() {
                 return self.check_session(acquisition.session()).map(|()| Stop::NoMemory);
             }
-            let found = read(&partition, next, end).await;
+            let max_records = if is_skipping { i64::MAX } else { acquisition.records_left() };
+            let found = read(&partition, next, end, max_records).await;
             if matches!(found, Err(Failure::Corrupt)) || self.corrupt_at.get() == Some(next) {
                 self.corrupt_at.set(matches!(found, Err(Failure::Corrupt)).then_some(next));
             }
@@ -97,7 +99,8 @@ impl<E: Env> SharePartition<E> {
                     chunk.offer(acquisition, records, context, sent)
                 }),
             };
-            if sent.len() == sent_bytes {
+            is_skipping = sent.len() == sent_bytes;
+            if is_skipping {
                 // A long run of aborted batches must not keep the shard from other work.
                 self.deliveries.env().yield_now().await;
                 continue;

@@ -15,6 +15,7 @@ use crate::{
     },
     limits::TIER_READ_AHEAD_BLOCKS,
     log::AbortedIndex,
+    shard::values::fetched::ReadMode,
     tier::{Index, Manifest, Range, batches_of},
     types::Offset,
 };
@@ -23,7 +24,8 @@ use crate::{
 const READERS_TRACKED: usize = 32;
 
 pub(in crate::shard) enum RemoteRead {
-    /// Whole batches, and the aborted transactions among them.
+    /// Whole batches, and the aborted transactions among them. There are none if a strict read has
+    /// found the first one too large.
     Ready(Chain, AbortedIndex),
     /// The partition's watchers and listeners are woken when it is worth another try.
     Pending,
@@ -39,8 +41,9 @@ struct Gathering {
     up_to: Offset,
     max_bytes: usize,
     batches: Chain,
-    /// Whether it only looks, so that the blocks stay for the real read.
-    is_trial: bool,
+    mode: ReadMode,
+    /// Whether it has come to a batch that does not fit.
+    is_full: bool,
 }
 
 impl Gathering {
@@ -51,13 +54,14 @@ impl Gathering {
         for (at, header) in batches_of(block) {
             let (end, has_one) =
                 (at + header.size_bytes(), !self.batches.is_empty() || !taken.is_empty());
-            let is_full = has_one && self.batches.len() + end - taken.start > self.max_bytes;
-            if is_full || header.next_offset() > self.up_to {
+            let is_skipped =
+                header.next_offset() <= self.next || (!has_one && header.record_count == 0);
+            let must_fit = has_one || (self.mode == ReadMode::Strict && !is_skipped);
+            self.is_full = must_fit && self.batches.len() + end - taken.start > self.max_bytes;
+            if self.is_full || header.next_offset() > self.up_to {
                 is_through = false;
                 break;
             }
-            let is_skipped =
-                header.next_offset() <= self.next || (!has_one && header.record_count == 0);
             taken = if is_skipped { end..end } else { taken.start..end };
             self.next = self.next.max(header.next_offset());
         }
@@ -69,14 +73,14 @@ impl Gathering {
 }
 
 impl<E: Env> TieredLog<'_, E> {
-    /// Reads at least one batch from `from` on, and at most `max_bytes` unless that one is longer.
-    /// A read that `is_trial` leaves the downloads as they are for the read that follows.
+    /// Reads up to `max_bytes` from `from` on. A count leaves the downloads as they are for the
+    /// read that follows.
     pub(in crate::shard) fn read(
         &self,
         from: Offset,
         max_bytes: usize,
         up_to: Offset,
-        is_trial: bool,
+        mode: ReadMode,
     ) -> RemoteRead {
         let local = self.log().offsets().log_start();
         let Some(remote) = (from < local).then(|| self.remote_records()).flatten() else {
@@ -91,9 +95,12 @@ impl<E: Env> TieredLog<'_, E> {
         let downloads = Downloads::new(self, &remote, &folder);
         // The cluster that owns the bucket goes on, with other records than this one may get.
         let up_to = if self.is_read_only() { up_to.min(local) } else { up_to };
-        let mut read = Gathering { next: from, up_to, max_bytes, batches: Chain::new(), is_trial };
+        let max_bytes = if mode == ReadMode::Count { 0 } else { max_bytes };
+        let mut read =
+            Gathering { next: from, up_to, max_bytes, batches: Chain::new(), mode, is_full: false };
         let result = gather(&downloads, &manifest, local, &mut read);
-        if matches!(result, RemoteRead::Ready(..)) && !is_trial {
+        if matches!(&result, RemoteRead::Ready(it, _) if !it.is_empty()) && mode != ReadMode::Count
+        {
             remote.note_read_end(read.next);
         }
         let is_sequential = remote.read_ends.borrow().contains(&from);
@@ -134,7 +141,7 @@ fn gather<E: Env>(
         };
         downloads.release_index(range);
         let stopped = gather_range(downloads, range, &index, read);
-        if !read.batches.is_empty() {
+        if !read.batches.is_empty() || read.is_full {
             return RemoteRead::Ready(std::mem::take(&mut read.batches), index.aborted().clone());
         }
         if let Some(result) = stopped {
@@ -159,7 +166,7 @@ fn gather_range<E: Env>(
             Content::Loading => return Some(RemoteRead::Pending),
             Content::Corrupt => return Some(RemoteRead::Corrupt),
         };
-        if !read.is_trial {
+        if read.mode != ReadMode::Count {
             downloads.release(
                 range,
                 block,
