@@ -202,7 +202,12 @@ impl<E: Env> Shard<E> {
             return Fetched::of_failure(self.absence(one.partition));
         };
         found.visit(self.id(), one.watch);
-        found.read(read, mode).await
+        let fetched = found.read(read, mode).await;
+        // Listing that many takes a while, and a read from memory has not yielded.
+        if fetched.aborted.as_ref().is_some_and(|it| it.len() >= limits::ABORTED_CHUNK_ENTRIES) {
+            self.env().yield_now().await;
+        }
+        fetched
     }
 
     async fn ask_read(&self, one: &Visit, read: ReadSpec, mode: ReadMode, slot: Slot<Fetched>) {

@@ -230,6 +230,11 @@ impl<E: Env> Upstream<E> {
                     None => self.return_credit(batches.len()),
                 }
             }
+            drop(payload);
+            // While a follower catches up, the next frame has often arrived already.
+            if at >= REPLICATION_READ_BYTES / 2 {
+                shard.env().yield_now().await;
+            }
         }
     }
 }
