@@ -41,6 +41,17 @@ impl<K: Ord + Clone, V: Clone> Sorted<K, V> {
         first.into_iter().flatten().chain(runs.flat_map(|run| run.iter()))
     }
 
+    /// The entries of the runs that `other` does not share, ascending. They include every entry
+    /// that `other` lacks or has with another value.
+    pub fn iter_unshared<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a (K, V)> {
+        let mut others = other.runs.iter().peekable();
+        let unshared = self.runs.iter().filter(move |run| {
+            while others.next_if(|it| !Arc::ptr_eq(it, run) && it[0].0 < run[0].0).is_some() {}
+            others.next_if(|it| Arc::ptr_eq(it, run)).is_none()
+        });
+        unshared.flat_map(|run| run.iter())
+    }
+
     /// The value of `key`.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
@@ -118,6 +129,21 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+
+    #[test]
+    fn a_comparison_with_a_copy_finds_all_changes_and_visits_only_their_runs() {
+        let mut before = Sorted::default();
+        (0..10_000).for_each(|key| before.insert(key * 1_000, 0));
+        let mut after = before.clone();
+        after.insert(9_999_000, 1);
+        (1..300).for_each(|key| after.insert(5_000_000 + key, 1));
+        (0..200).for_each(|key| assert!(after.remove(&(key * 1_000))));
+        for (one, other, changes) in [(&after, &before, 300), (&before, &after, 201)] {
+            let changed = one.iter_unshared(other).filter(|it| other.get(&it.0) != Some(&it.1));
+            assert_eq!(changed.count(), changes);
+            assert!(one.iter_unshared(other).count() <= changes + 3 * RUN_LENGTH);
+        }
+    }
 
     #[test]
     fn behaves_as_a_tree_map_and_copies_do_not_change() {

@@ -389,6 +389,17 @@ impl Image {
         self.by_name.iter().map(|(_, topic)| topic)
     }
 
+    /// The topics that `other` lacks or has in another version, by name. It skips what the two
+    /// images share, so a small change is cheap among many topics.
+    pub(crate) fn topics_changed_from<'a>(
+        &'a self,
+        other: &'a Self,
+    ) -> impl Iterator<Item = &'a Arc<Topic>> {
+        let unshared = self.by_name.iter_unshared(&other.by_name).map(|(_, topic)| topic);
+        unshared
+            .filter(|topic| !other.topic_by_id(topic.id).is_some_and(|it| Arc::ptr_eq(it, topic)))
+    }
+
     /// Number of topics.
     #[must_use]
     pub fn topic_count(&self) -> usize {

@@ -178,11 +178,11 @@ impl<E: Env> Shard<E> {
         let expiration_ms = |image: &Image| image.config().producer_id_expiration_ms;
         let all =
             before.version() == image.version() || expiration_ms(before) != expiration_ms(image);
-        let is_new = |topic: &&Arc<Topic>| {
-            let known = before.topic_by_id(topic.id);
-            all || !known.is_some_and(|known| Arc::ptr_eq(known, topic))
+        let changed: Vec<_> = if all {
+            image.topics().collect()
+        } else {
+            image.topics_changed_from(before).collect()
         };
-        let changed: Vec<_> = image.topics().filter(is_new).collect();
         if !changed.is_empty() {
             self.wait_for_retirement().await;
         }
@@ -404,7 +404,8 @@ impl<E: Env> TableChanges for Shard<E> {
 }
 
 fn deleted_topics(before: &Image, image: &Image) -> Vec<Arc<Topic>> {
-    before.topics().filter(|topic| image.topic_by_id(topic.id).is_none()).cloned().collect()
+    let changed = before.topics_changed_from(image);
+    changed.filter(|topic| image.topic_by_id(topic.id).is_none()).cloned().collect()
 }
 
 /// Damage is reported, and no fault of the disk: the other partitions are served.

@@ -3,7 +3,7 @@
 //! Invariant: a replica reports to one leader under one epoch, and stops for good when it sees a
 //! newer one (rule 3). It takes a role only while this incarnation is the registered one (rule 4).
 
-use std::{rc::Rc, sync::Arc};
+use std::rc::Rc;
 
 use super::{hosted, subscription::Subscription, upstream::Upstream};
 use crate::{
@@ -23,10 +23,12 @@ const COORDINATOR_TOPICS: [&str; 2] = [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC];
 
 impl<E: Env> Shard<E> {
     pub(super) fn update_roles(&self, before: &Image, image: &Image) {
-        let have_brokers_changed = !before.brokers().eq(image.brokers());
-        for topic in image.topics() {
-            let is_same = before.topic_by_id(topic.id).is_some_and(|it| Arc::ptr_eq(it, topic));
-            for id in self.owned(topic).take_while(|_| !is_same || have_brokers_changed) {
+        let topics: Vec<_> = match before.brokers().eq(image.brokers()) {
+            true => image.topics_changed_from(before).collect(),
+            false => image.topics().collect(),
+        };
+        for topic in topics {
+            for id in self.owned(topic) {
                 if hosted(before, id).is_some() && hosted(image, id).is_none() {
                     self.replicator().removed.borrow_mut().insert(id, image.version());
                 }
