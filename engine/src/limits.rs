@@ -411,8 +411,14 @@ pub const GROUP_NEW_MEMBER_WAIT_MS: u64 = 5 * 60 * 1000;
 /// their session timeouts, in milliseconds.
 pub const GROUP_RECHECK_MIN_MS: u64 = 1_000;
 
-/// The most records that one check for expired offsets writes. The rest waits for the next check.
-pub const GROUP_EXPIRED_PER_CHECK: usize = 10_000;
+/// The most groups that a coordinator checks, wakes or frees in one step.
+pub(crate) const GROUPS_PER_STEP: usize = 500;
+
+/// Such a step also ends once the offsets of its groups count as this many bytes.
+pub(crate) const GROUP_STEP_BYTES: usize = 1 << 20;
+
+/// The most committed offsets that such a step removes.
+pub const GROUP_EXPIRED_PER_CHECK: usize = 1_000;
 
 /// Longest assignment of a group that its shard makes itself, in steps: each is a partition, a
 /// member or a name, and takes some 200 ns, so that all take a round of the shard.

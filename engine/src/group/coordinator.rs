@@ -1,7 +1,9 @@
 //! The groups of one partition of `__consumer_offsets`, and when each has something to do.
 
+mod cleanup;
+
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
 
@@ -24,8 +26,8 @@ use crate::{
     batch::Marker,
     config::CoordinatorConfig as Settings,
     coordination::{Now, Ticket},
-    limits::GROUP_EXPIRED_PER_CHECK,
-    types::{ProducerId, TopicId, uuid_text},
+    limits::GROUPS_PER_STEP,
+    types::{ProducerId, uuid_text},
 };
 
 /// The coordinator of the groups that fall on one partition.
@@ -41,6 +43,10 @@ pub struct Coordinator {
     deadlines: BTreeSet<(u64, String)>,
     /// When expired offsets are looked for.
     next_expiry_check_ms: u64,
+    /// The group ID at which that check continues.
+    expiry_from: String,
+    /// At most two: one that has begun, and one for the topics that were deleted since.
+    deletions: VecDeque<cleanup::Deletion>,
 }
 
 impl Coordinator {
@@ -134,15 +140,17 @@ impl Coordinator {
     pub fn begin(&mut self, now: Now) {
         self.next_expiry_check_ms =
             now.monotonic_ms + self.settings.offsets_retention_check_interval_ms;
-        let ids: Vec<String> = self.groups.keys().cloned().collect();
-        for id in ids {
-            if let Some(entry) = self.groups.get_mut(&id) {
-                let (settings, memory, view) = (&self.settings, &self.memory, &self.view);
-                let out = &mut Actions::default();
-                entry.begin_sessions(&Context { settings, memory, now, view, out });
+        let (settings, memory, view) = (&self.settings, &self.memory, &self.view);
+        let context = Context { settings, memory, now, view, out: &mut Actions::default() };
+        let mut unsettled = Vec::new();
+        for (id, entry) in &mut self.groups {
+            entry.begin_sessions(&context);
+            entry.count_offsets(memory);
+            if entry.is_unborn() || entry.wake_at_ms().is_some() {
+                unsettled.push(id.clone());
             }
-            self.settle(&id);
         }
+        unsettled.iter().for_each(|id| self.settle(id));
     }
 
     /// Answers a call now or later. `fresh_id` are random bytes, for a member that needs an id.
@@ -187,8 +195,8 @@ impl Coordinator {
             Call::CommitInTransaction(producer, commit) => {
                 self.commit(now, commit, Some(producer.id), out)?
             }
-            Call::FetchOffsets(fetch) => GroupResponse::Offsets(self.fetch(&fetch)?),
-            Call::FetchStableOffsets(fetch) => self.fetch_stable(&fetch)?,
+            Call::FetchOffsets(fetch) => GroupResponse::Offsets(self.fetch(&fetch, out)?),
+            Call::FetchStableOffsets(fetch) => self.fetch_stable(&fetch, out)?,
             Call::DeleteOffsets(delete) => self.delete_offsets(now, &delete, out)?,
             Call::Describe(id) => {
                 let Some(Group::Classic(classic)) = self.group(&id) else {
@@ -359,6 +367,10 @@ impl Coordinator {
         producer: Option<ProducerId>,
         out: &mut Actions,
     ) -> Result<GroupResponse, Refusal> {
+        // The shard that accepted the request may already know a new topic of a deleted name.
+        let topics = commit.offsets.iter().map(|it| &it.topic);
+        let deleted = topics.filter(|it| self.is_deleted(it)).cloned().collect();
+        self.forget_now(&deleted, out);
         let id = commit.caller.group.clone();
         if !self.groups.contains_key(&id) {
             if commit.caller.generation >= 0 {
@@ -374,9 +386,14 @@ impl Coordinator {
         outcome.ok_or(Refusal::NoSuchGroup)?.map(GroupResponse::Committed)
     }
 
-    fn fetch_stable(&self, fetch: &FetchOffsets) -> Result<GroupResponse, Refusal> {
+    fn fetch_stable(
+        &mut self,
+        fetch: &FetchOffsets,
+        out: &mut Actions,
+    ) -> Result<GroupResponse, Refusal> {
+        let found = self.fetch(fetch, out)?;
         let entry = self.groups.get(&fetch.group);
-        let judged = self.fetch(fetch)?.into_iter().map(|it| {
+        let judged = found.into_iter().map(|it| {
             let is_stable =
                 entry.is_none_or(|entry| entry.offsets.is_stable(&it.topic, it.partition));
             (it, is_stable)
@@ -384,7 +401,12 @@ impl Coordinator {
         Ok(GroupResponse::StableOffsets(judged.collect()))
     }
 
-    fn fetch(&self, fetch: &FetchOffsets) -> Result<Vec<Committed>, Refusal> {
+    fn fetch(
+        &mut self,
+        fetch: &FetchOffsets,
+        out: &mut Actions,
+    ) -> Result<Vec<Committed>, Refusal> {
+        self.forget_deleted_in(&fetch.group, out);
         let nothing = Entry::new("");
         let entry = self.groups.get(&fetch.group).unwrap_or(&nothing);
         entry.check_fetch(fetch)?;
@@ -416,24 +438,6 @@ impl Coordinator {
         Ok(GroupResponse::Deleted)
     }
 
-    /// Forgets what all groups committed for a topic, which was deleted: another one of its name
-    /// begins at 0.
-    pub fn forget_topic(&mut self, topic: &str) -> Actions {
-        let mut out = Actions::default();
-        for (id, entry) in &mut self.groups {
-            entry.offsets.remove_topics(id, |other| other == topic, &mut out.records);
-            entry.count_offsets(&self.memory);
-        }
-        out
-    }
-
-    /// Deletes the share-partitions of the topics that `is_gone` names.
-    pub(crate) fn forget_share_topics(&mut self, is_gone: impl Fn(TopicId) -> bool) -> Actions {
-        let mut out = Actions::default();
-        self.for_each_share(|it| drop(it.states.remove_topics(&is_gone, &mut out.records)));
-        out
-    }
-
     /// Lets `change` alter the share-partitions of each share group.
     pub(super) fn for_each_share(&mut self, mut change: impl FnMut(&mut share::Group)) {
         for entry in self.groups.values_mut() {
@@ -449,44 +453,27 @@ impl Coordinator {
     pub fn wake_at_ms(&self) -> Option<u64> {
         let deadline = self.deadlines.first().map(|(at_ms, _)| *at_ms);
         let look = (!self.groups.is_empty()).then_some(self.next_expiry_check_ms);
-        deadline.into_iter().chain(look).min()
+        let deletion = self.deletions.front().map(|_| 0);
+        [deadline, look, deletion].into_iter().flatten().min()
     }
 
     /// Does what is due: members whose sessions are over go, rebalances end, offsets expire.
+    /// One call does a limited amount of work, and the rest stays due.
     pub fn wake(&mut self, now: Now) -> Actions {
         let mut out = Actions::default();
-        let later = self.deadlines.split_off(&(now.monotonic_ms + 1, String::new()));
-        for (_, id) in std::mem::replace(&mut self.deadlines, later) {
+        let due = self.deadlines.extract_if(..(now.monotonic_ms + 1, String::new()), |_| true);
+        let due: Vec<_> = due.take(GROUPS_PER_STEP).collect();
+        for (_, id) in due {
             if let Some(entry) = self.groups.get_mut(&id) {
                 entry.noted_ms = None;
             }
             self.with(&id, now, &mut out, |entry, context| entry.expire(context));
         }
+        self.continue_deletion(now, &mut out);
         if self.next_expiry_check_ms <= now.monotonic_ms {
             self.expire_offsets(now, &mut out);
         }
         out
-    }
-
-    fn expire_offsets(&mut self, now: Now, out: &mut Actions) {
-        self.next_expiry_check_ms =
-            now.monotonic_ms + self.settings.offsets_retention_check_interval_ms;
-        let mut over = Vec::new();
-        for (id, entry) in &mut self.groups {
-            if out.records.len() >= GROUP_EXPIRED_PER_CHECK {
-                self.next_expiry_check_ms = now.monotonic_ms;
-                break;
-            }
-            let (settings, memory, view) = (&self.settings, &self.memory, &self.view);
-            entry.expire_offsets(&mut Context { settings, memory, now, view, out });
-            if entry.is_over() {
-                entry.erase_members(&mut out.records);
-                over.push(id.clone());
-            }
-        }
-        for id in over {
-            self.forget(&id);
-        }
     }
 }
 

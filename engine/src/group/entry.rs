@@ -188,7 +188,7 @@ impl Entry {
         if self.state() != State::Empty {
             return Err(Refusal::NotEmpty);
         }
-        self.offsets.remove_topics(&self.id, |_| true, records);
+        self.offsets.remove_topics(&self.id, |_| true, usize::MAX, records);
         if let Group::Share(share) = &mut self.group {
             share.states.remove_topics(|_| true, records);
         }
@@ -323,7 +323,7 @@ impl Entry {
 
     /// The memory of its offsets and share-partitions, which is 0 only if it may expire. As in
     /// Kafka, a share group never does, so its ID counts too.
-    fn offsets_bytes(&self) -> usize {
+    pub(super) fn offsets_bytes(&self) -> usize {
         match &self.group {
             Group::Share(share) => self.offsets.bytes() + share.states.bytes() + self.id.len(),
             _ => self.offsets.bytes(),
@@ -379,15 +379,14 @@ impl Entry {
         Ok(outcomes.collect())
     }
 
-    /// Forgets the offsets that were kept for long enough.
-    pub(super) fn expire_offsets(&mut self, context: &mut Context<'_>) {
+    /// Removes up to `most` expired offsets.
+    pub(super) fn expire_offsets(&mut self, most: usize, context: &mut Context<'_>) {
         let in_use = self.use_of_offsets();
         let wall_ms = context.now.wall_ms - context.now.jumped_ms;
         let retention_ms = context.settings.offsets_retention_ms;
-        let is_over = |topic: &str, stored: &StoredOffset| {
-            in_use.is_over(topic, stored, wall_ms, retention_ms)
-        };
-        self.offsets.remove_where(&self.id, is_over, &mut context.out.records);
+        let is_unused = |topic: &str| in_use.is_settled && !in_use.is_read(topic);
+        let is_over = |stored: &StoredOffset| in_use.is_over(stored, wall_ms, retention_ms);
+        self.offsets.remove_where(&self.id, is_unused, is_over, most, &mut context.out.records);
         self.count_offsets(context.memory);
     }
 }

@@ -40,17 +40,8 @@ impl Use {
         self.topics.as_ref().is_none_or(|topics| topics.contains(topic))
     }
 
-    /// Whether what was committed for `topic` has been kept for long enough.
-    pub(super) fn is_over(
-        &self,
-        topic: &str,
-        stored: &StoredOffset,
-        wall_ms: i64,
-        retention_ms: i64,
-    ) -> bool {
-        if !self.is_settled || self.is_read(topic) {
-            return false;
-        }
+    /// Whether an offset of a topic that no member reads has expired.
+    pub(super) fn is_over(&self, stored: &StoredOffset, wall_ms: i64, retention_ms: i64) -> bool {
         if stored.expire_timestamp_ms != -1 {
             return stored.expire_timestamp_ms <= wall_ms;
         }
@@ -68,6 +59,8 @@ pub(super) struct Offsets {
     by_topic: BTreeMap<Arc<str>, BTreeMap<i32, StoredOffset>>,
     /// The offsets of open transactions that are newer than the committed one, in log order.
     pending: BTreeMap<(Arc<str>, i32), Pending>,
+    /// The keys of `pending` for each producer.
+    by_producer: BTreeSet<(ProducerId, Arc<str>, i32)>,
     /// The sum of their [`offset_bytes`].
     bytes: usize,
 }
@@ -109,6 +102,7 @@ impl Offsets {
         stored: StoredOffset,
     ) {
         let topic = key.0.clone();
+        self.by_producer.insert((producer, topic.clone(), key.1));
         self.bytes += offset_bytes(group, &topic, &stored.metadata);
         let pending = self.pending.entry(key).or_default();
         for (_, old) in pending.extract_if(.., |(other, _)| *other == producer) {
@@ -119,26 +113,34 @@ impl Offsets {
 
     /// Commits or drops the pending offsets of `producer`.
     pub(super) fn end_transaction(&mut self, group: &str, producer: ProducerId, outcome: Marker) {
-        let mut all = std::mem::take(&mut self.pending);
-        all.retain(|(topic, partition), pending| {
-            let Some(at) = pending.iter().position(|(it, _)| *it == producer) else { return true };
+        let later = self.by_producer.range((producer, Arc::default(), i32::MIN)..);
+        let own = later.take_while(|it| it.0 == producer);
+        let keys: Vec<_> = own.map(|(_, topic, partition)| (topic.clone(), *partition)).collect();
+        for key in keys {
+            let mut pending = self.pending.remove(&key).unwrap_or_default();
+            let at = pending.iter().position(|(it, _)| *it == producer);
+            let at = at.expect("both tables have the same pending offsets");
             let first = if outcome == Marker::Commit { 0 } else { at };
             for (owner, stored) in pending.drain(first..=at) {
-                self.bytes -= offset_bytes(group, topic, &stored.metadata);
+                self.by_producer.remove(&(owner, key.0.clone(), key.1));
+                self.bytes -= offset_bytes(group, &key.0, &stored.metadata);
                 if owner == producer && outcome == Marker::Commit {
-                    self.replace(group, topic, *partition, stored);
+                    self.replace(group, &key.0, key.1, stored);
                 }
             }
-            !pending.is_empty()
-        });
-        self.pending = all;
+            if !pending.is_empty() {
+                self.pending.insert(key, pending);
+            }
+        }
     }
 
     /// Returns whether the partition had pending offsets.
     fn drop_pending(&mut self, group: &str, topic: &Arc<str>, partition: i32) -> bool {
         let pending = self.pending.remove(&(topic.clone(), partition)).unwrap_or_default();
-        let bytes = pending.iter().map(|(_, old)| offset_bytes(group, topic, &old.metadata));
-        self.bytes -= bytes.sum::<usize>();
+        for (producer, old) in &pending {
+            self.by_producer.remove(&(*producer, topic.clone(), partition));
+            self.bytes -= offset_bytes(group, topic, &old.metadata);
+        }
         !pending.is_empty()
     }
 
@@ -147,12 +149,13 @@ impl Offsets {
         !self.pending.contains_key(&(topic.clone(), partition))
     }
 
-    /// Deletes the committed and the pending offsets of the topics that `is_gone` names, and adds
-    /// the records that say so.
+    /// Removes the pending offsets and up to `most` committed offsets of the topics that `is_gone`
+    /// names, and adds their tombstones.
     pub(super) fn remove_topics(
         &mut self,
         group: &str,
         is_gone: impl Fn(&str) -> bool,
+        most: usize,
         records: &mut Vec<Record>,
     ) {
         let pending: Vec<_> = self.pending.keys().filter(|key| is_gone(&key.0)).cloned().collect();
@@ -160,7 +163,7 @@ impl Offsets {
             self.remove(group, &topic, partition);
             records.push(record::offset_deleted(group, &topic, partition));
         }
-        self.remove_where(group, |topic, _| is_gone(topic), records);
+        self.remove_where(group, is_gone, |_| true, most, records);
     }
 
     fn replace(&mut self, group: &str, topic: &Arc<str>, partition: i32, stored: StoredOffset) {
@@ -207,24 +210,28 @@ impl Offsets {
         })
     }
 
-    /// Forgets the offsets that `is_over` names, and adds the records that say so. A partition
+    /// Removes up to `most` offsets that pass both tests, and adds their tombstones. A partition
     /// with a pending offset keeps its own: the tombstone would delete both.
     pub(super) fn remove_where(
         &mut self,
         group: &str,
-        is_over: impl Fn(&str, &StoredOffset) -> bool,
+        is_topic: impl Fn(&str) -> bool,
+        is_over: impl Fn(&StoredOffset) -> bool,
+        mut most: usize,
         records: &mut Vec<Record>,
     ) {
         self.by_topic.retain(|topic, partitions| {
-            partitions.retain(|partition, stored| {
-                let over = is_over(topic, stored)
-                    && !self.pending.contains_key(&(topic.clone(), *partition));
-                if over {
-                    self.bytes -= offset_bytes(group, topic, &stored.metadata);
-                    records.push(record::offset_deleted(group, topic, *partition));
-                }
-                !over
+            if most == 0 || !is_topic(topic) {
+                return true;
+            }
+            let over = partitions.extract_if(.., |partition, stored| {
+                is_over(stored) && !self.pending.contains_key(&(topic.clone(), *partition))
             });
+            for (partition, stored) in over.take(most) {
+                most -= 1;
+                self.bytes -= offset_bytes(group, topic, &stored.metadata);
+                records.push(record::offset_deleted(group, topic, partition));
+            }
             !partitions.is_empty()
         });
     }

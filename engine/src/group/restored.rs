@@ -3,7 +3,7 @@
 //! The bucket may have a later copy of `__consumer_offsets` than of a topic. A group that kept
 //! such a position would skip the records that are written after the restore.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     call::Committed,
@@ -37,11 +37,13 @@ pub(crate) struct Lowering<F> {
     lowered: BTreeMap<Vec<u8>, Lowered>,
     /// For each key, the values of open transactions in the order of their records.
     pending: BTreeMap<Vec<u8>, Vec<(ProducerId, Option<Lowered>)>>,
+    /// The keys that each open transaction has written.
+    written: BTreeMap<ProducerId, BTreeSet<Vec<u8>>>,
 }
 
 impl<F: Fn(Named<'_>, i32) -> Option<Offset>> Lowering<F> {
     pub(crate) fn new(ends: F) -> Self {
-        Self { ends, lowered: BTreeMap::new(), pending: BTreeMap::new() }
+        Self { ends, lowered: BTreeMap::new(), pending: BTreeMap::new(), written: BTreeMap::new() }
     }
 
     /// Takes the next batches.
@@ -64,6 +66,7 @@ impl<F: Fn(Named<'_>, i32) -> Option<Offset>> Lowering<F> {
         }
         let lowered = record.value.and_then(|value| self.lower(key, value));
         if header.is_transactional() {
+            self.written.entry(header.producer_id).or_default().insert(key.to_vec());
             let pending = self.pending.entry(key.to_vec()).or_default();
             pending.retain(|(producer, _)| *producer != header.producer_id);
             return pending.push((header.producer_id, lowered));
@@ -74,15 +77,18 @@ impl<F: Fn(Named<'_>, i32) -> Option<Offset>> Lowering<F> {
 
     /// Ends the transaction of `producer`. As in the coordinator, the later record wins.
     pub(crate) fn end(&mut self, producer: ProducerId, outcome: Marker) {
-        self.pending.retain(|key, pending| {
-            let Some(at) = pending.iter().position(|it| it.0 == producer) else { return true };
+        for key in &self.written.remove(&producer).unwrap_or_default() {
+            let Some(pending) = self.pending.get_mut(key) else { continue };
+            let Some(at) = pending.iter().position(|it| it.0 == producer) else { continue };
             let (_, lowered) = pending.remove(at);
             if outcome == Marker::Commit {
                 pending.drain(..at);
                 set(&mut self.lowered, key, lowered);
             }
-            !pending.is_empty()
-        });
+            if pending.is_empty() {
+                self.pending.remove(key);
+            }
+        }
     }
 
     fn lower(&self, key: &[u8], value: &[u8]) -> Option<Lowered> {

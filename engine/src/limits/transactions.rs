@@ -22,8 +22,8 @@ pub const TRANSACTION_CALLS_HELD: usize = 10_000;
 /// A transactional ID counts once more towards its limit for each this many bytes of its length.
 pub const TRANSACTIONAL_ID_BYTES: usize = 256;
 
-/// Transactional IDs that one coordinator expires at a time.
-pub const TRANSACTIONAL_IDS_EXPIRED_AT_ONCE: usize = 10_000;
+/// Transactional IDs that one coordinator checks for expiry or frees in one step.
+pub const TRANSACTIONAL_IDS_EXPIRED_AT_ONCE: usize = 1_000;
 
 /// How long a partition tries to reach a transaction coordinator, in milliseconds. Then the batch
 /// gets NOT_ENOUGH_REPLICAS, which producers retry.

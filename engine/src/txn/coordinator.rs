@@ -87,6 +87,8 @@ pub struct Coordinator {
     held: VecDeque<Held>,
     next_timeout_check_ms: u64,
     next_expiry_check_ms: u64,
+    /// The ID at which the check for expired IDs continues.
+    expiry_from: Arc<str>,
 }
 
 /// How many times an ID counts towards `millrace.transaction.max.ids`.
@@ -107,6 +109,7 @@ impl Coordinator {
             held: VecDeque::new(),
             next_timeout_check_ms: 0,
             next_expiry_check_ms: 0,
+            expiry_from: Arc::default(),
         }
     }
 
@@ -335,16 +338,23 @@ impl Coordinator {
 
     fn expire(&mut self, now: Now, out: &mut Actions) {
         let before_ms = now.wall_ms - now.jumped_ms - self.settings.id_expiration_ms;
-        let idle = self.transactions.iter().filter(|(_, it)| !it.state.is_open());
-        let expired = idle.filter(|(_, it)| it.updated_ms <= before_ms).map(|(id, _)| id.clone());
-        let expired: Vec<_> = expired.take(TRANSACTIONAL_IDS_EXPIRED_AT_ONCE).collect();
-        if expired.len() == TRANSACTIONAL_IDS_EXPIRED_AT_ONCE {
+        let mut rest = self.transactions.range(std::mem::take(&mut self.expiry_from)..);
+        let checked = rest.by_ref().take(TRANSACTIONAL_IDS_EXPIRED_AT_ONCE);
+        let expired = checked.filter(|(_, it)| !it.state.is_open() && it.updated_ms <= before_ms);
+        let expired: Vec<_> = expired.map(|(id, _)| id.clone()).collect();
+        if let Some((id, _)) = rest.next() {
+            self.expiry_from = id.clone();
             self.next_expiry_check_ms = now.monotonic_ms;
         }
         for id in expired {
             out.records.push(record::encode(&id, None));
             self.set(&id, None);
         }
+    }
+
+    /// Frees some IDs of a coordinator that has ended. Returns whether any are left.
+    pub(crate) fn free_some(&mut self) -> bool {
+        (0..TRANSACTIONAL_IDS_EXPIRED_AT_ONCE).all(|_| self.transactions.pop_first().is_some())
     }
 
     /// The figures at `now`.

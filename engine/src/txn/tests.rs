@@ -252,3 +252,20 @@ fn hostile_records_are_refused_or_served_without_a_panic() {
         true
     });
 }
+
+#[test]
+fn expiry_checks_each_id_once_and_in_steps() {
+    let mut rig = Rig::new(0);
+    rig.now.wall_ms = rig.settings.id_expiration_ms + 1;
+    let records = (0..2_500).map(|id| {
+        let updated_ms = id % 2 * rig.now.wall_ms;
+        let state = Transaction { updated_ms, ..Transaction::new(ProducerId(id), TIMEOUT_MS) };
+        record::encode(&format!("{id:04}"), Some(&state))
+    });
+    rig.log = records.collect();
+    let (mut coordinator, mut steps) = (rig.load(), Vec::new());
+    while coordinator.wake_at_ms() == Some(0) {
+        steps.push(coordinator.wake(rig.now).records.len());
+    }
+    assert_eq!(steps, [500, 500, 250]);
+}

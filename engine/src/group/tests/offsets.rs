@@ -157,6 +157,86 @@ fn a_deleted_topic_takes_its_offsets_along() {
     assert_eq!(all(&mut rig), [2]);
 }
 
+/// Commits 2,500 offsets for topic `t` in group `g`, and one in each of 1,200 earlier groups.
+fn many_offsets() -> Rig {
+    let mut rig = Rig::quick();
+    let offsets = (0..2_500).map(|partition| committed("t", partition, 1));
+    rig.ask(commit(nobody(), offsets.collect())).expect("taken");
+    for group in (0..1_200).map(|group| group.to_string()) {
+        rig.ask(commit(Caller { group, ..nobody() }, vec![committed("t", 0, 1)])).expect("taken");
+    }
+    rig
+}
+
+/// Does all that is due, and returns the number of records of each step.
+fn steps(rig: &mut Rig) -> Vec<usize> {
+    let mut steps = Vec::new();
+    while rig.coordinator.wake_at_ms().is_some_and(|at_ms| at_ms <= rig.now.monotonic_ms) {
+        let actions = rig.coordinator.wake(rig.now);
+        steps.push(actions.records.len());
+        rig.take(actions);
+    }
+    steps
+}
+
+#[test]
+fn offsets_are_checked_and_expired_in_steps() {
+    let mut rig = many_offsets();
+    rig.move_to(DAY_MS);
+    assert_eq!(steps(&mut rig), [0, 0, 0]);
+    rig.move_to(8 * DAY_MS);
+    assert_eq!(steps(&mut rig), [1_000, 1_000, 1_000, 1_000, 901]);
+    rig.restart();
+    assert_eq!(listed(&mut rig), [""; 0]);
+}
+
+#[test]
+fn a_fetch_removes_the_offsets_of_deleted_topics_from_its_group_only() {
+    let mut rig = many_offsets();
+    rig.coordinator.forget_later(["t".into()]);
+    assert!(all(&mut rig).is_empty());
+    assert_eq!(rig.log.iter().filter(|record| record.value.is_none()).count(), 2_500);
+}
+
+#[test]
+fn offsets_of_deleted_topics_are_removed_in_steps() {
+    let mut rig = many_offsets();
+    let first = Caller { group: "0".to_owned(), ..nobody() };
+    rig.ask(commit(first, vec![committed("u", 0, 1)])).expect("taken");
+    rig.ask(commit(nobody(), vec![committed("s", 0, 2)])).expect("taken");
+    rig.coordinator.forget_later(["t".into()]);
+    let actions = rig.coordinator.wake(rig.now);
+    rig.take(actions);
+    // The first deletion has passed the group that has this topic.
+    rig.coordinator.forget_later(["u".into()]);
+    assert_eq!(steps(&mut rig), [500, 1_000, 1_000, 700, 1, 0, 0]);
+    rig.restart();
+    assert_eq!((all(&mut rig), listed(&mut rig).len()), (vec![2], 1));
+}
+
+#[test]
+fn a_topic_that_is_recreated_during_the_removal_has_only_its_own_offsets() {
+    for knows_new_topic in [false, true] {
+        let mut rig = many_offsets();
+        rig.coordinator.forget_later(["t".into()]);
+        rig.set_topic("t", knows_new_topic.into());
+        let actions = rig.coordinator.forget_recreated();
+        assert_eq!(actions.records.len(), if knows_new_topic { 3_700 } else { 0 });
+        rig.take(actions);
+        rig.ask(commit(nobody(), vec![committed("t", 0, 7)])).expect("taken");
+        assert_eq!(all(&mut rig), [7]);
+        assert_eq!(steps(&mut rig), [0, 0, 0]);
+        rig.restart();
+        assert_eq!((all(&mut rig), listed(&mut rig).len()), (vec![7], 1));
+    }
+}
+
+#[test]
+fn an_ended_coordinator_is_freed_in_steps() {
+    let mut rig = many_offsets();
+    assert_eq!([(); 3].map(|()| rig.coordinator.free_some()), [true, true, false]);
+}
+
 /// `offset.metadata.max.bytes` is a number of UTF-16 units in Kafka.
 #[test]
 fn the_text_of_an_offset_is_as_long_as_java_says() {

@@ -212,7 +212,9 @@ fn full_memory_refuses_new_state_and_large_snapshots() {
     let save = Save { group, partition, token: Token(1), number: 2, snapshot: large };
     assert_eq!(rig.serve_share(save), Ok(Err(StateError::Full)));
     assert_eq!(rig.open(0, 0, 2), Ok(Some(snapshot(10))));
-    assert!(!rig.coordinator.forget_share_topics(|_| true).records.is_empty());
+    rig.set_topic("t", 0);
+    rig.coordinator.forget_later(["t".into()]);
+    assert!(!rig.coordinator.wake(rig.now).records.is_empty());
     rig.pass(3_600_000);
     rig.ask(Call::Delete("g".into())).expect("the member has expired, and the group has not");
     assert_eq!((memory.held_bytes(), memory.of_offsets().held_bytes()), (0, 0));

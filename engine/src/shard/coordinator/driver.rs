@@ -197,8 +197,24 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
             Phase::Reading(waiting) => {
                 Self::refuse(waiting.into_iter().map(|waiting| waiting.requester), refusal);
             }
-            Phase::Serving(serving) => Self::refuse(serving.into_askers(), refusal),
+            Phase::Serving(mut serving) => {
+                Self::refuse(serving.take_askers(), refusal);
+                self.free(serving);
+            }
         }
+    }
+
+    /// Frees a state in steps, because a shard can lose many large coordinators at once.
+    fn free(&self, mut serving: Box<Serving<E, L>>) {
+        if self.shard.is_stopping() {
+            return;
+        }
+        let env = self.shard.env().clone();
+        self.shard.env().spawn_background(async move {
+            while L::free_some(serving.state()) {
+                env.yield_now().await;
+            }
+        });
     }
 
     /// As [`Driver::give_up`], until it is reloaded after a pause, which grows until an append

@@ -54,6 +54,9 @@ pub(super) trait Logic<E: Env>: Sized + 'static {
 
     fn wake(driver: &Rc<Driver<E, Self>>, state: &mut Self::State, now: Now) -> Decision<E, Self>;
 
+    /// Frees a small part of a state that is no longer used. Returns whether to call it again.
+    fn free_some(state: &mut Self::State) -> bool;
+
     /// Whether this refusal is right whatever the log holds, so that it need not wait.
     fn is_immediate(refusal: &Self::Refusal) -> bool;
 }

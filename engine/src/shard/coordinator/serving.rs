@@ -97,7 +97,7 @@ impl<E: Env, L: Logic<E>> Serving<E, L> {
     }
 
     /// All who have no answer, those first whom the coordinator has answered.
-    pub(super) fn into_askers(mut self) -> impl Iterator<Item = Requester<E, L>> {
+    pub(super) fn take_askers(&mut self) -> impl Iterator<Item = Requester<E, L>> + use<E, L> {
         let decided = std::mem::take(&mut self.decided);
         decided.into_values().map(|(requester, _)| requester).chain(self.dismiss())
     }

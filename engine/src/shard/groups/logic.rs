@@ -79,7 +79,8 @@ impl<E: Env> Logic<E> for Groups {
             known.is_none() || known != stored.or(before.topic(topic).map(|topic| topic.id))
         };
         let topics = std::mem::take(&mut loaded.topics);
-        forget_topics(driver, loaded, now, topics.iter().filter(is_gone).map(|(topic, _)| topic))
+        loaded.coordinator.forget_later(topics.iter().filter(is_gone).map(|it| it.0.clone()));
+        forget_recreated(driver, loaded, now)
     }
 
     fn call(
@@ -142,24 +143,22 @@ impl<E: Env> Logic<E> for Groups {
         decision(driver, now, loaded.coordinator.wake(now), None)
     }
 
+    fn free_some(loaded: &mut Loaded) -> bool {
+        loaded.coordinator.free_some()
+    }
+
     fn is_immediate(refusal: &Refusal) -> bool {
         refusal.is_to_join()
     }
 }
 
-/// Deletes the committed offsets and the share-partitions of deleted topics, all by one decision.
-pub(super) fn forget_topics<'a, E: Env>(
+/// Removes the offsets of the deleted topics whose names are in use again, in one decision.
+pub(super) fn forget_recreated<E: Env>(
     driver: &GroupDriver<E>,
     loaded: &mut Loaded,
     now: Now,
-    topics: impl IntoIterator<Item = &'a Arc<str>>,
 ) -> Decision<E, Groups> {
-    let image = driver.shard().image();
-    let mut all = loaded.coordinator.forget_share_topics(|id| image.topic_by_id(id).is_none());
-    for topic in topics {
-        all.records.extend(loaded.coordinator.forget_topic(topic).records);
-    }
-    decision(driver, now, all, None)
+    decision(driver, now, loaded.coordinator.forget_recreated(), None)
 }
 
 /// Makes the responses wait for a record, so that a replaced coordinator does not send them. That

@@ -292,21 +292,24 @@ impl<E: Env> Shard<E> {
         if drivers.is_empty() {
             return;
         }
-        let are_new = image.topics().any(|topic| before.topic_by_id(topic.id).is_none());
+        let are_new =
+            image.topics_changed_from(before).any(|topic| before.topic_by_id(topic.id).is_none());
         for driver in drivers {
             driver.with_state(|loaded, _| loaded.coordinator.set_topics(image.clone(), are_new));
         }
     }
 
     /// The offsets that groups have committed for deleted topics go with them, as in Kafka: they
-    /// mean nothing for the next topics of their names.
+    /// mean nothing for the next topics of their names. Every image needs this call, because it
+    /// may reuse the name of a topic whose offsets are still being removed.
     pub(super) fn forget_committed(&self, gone: &[Arc<Topic>]) {
-        if gone.is_empty() {
-            return;
-        }
         for driver in self.inner.groups.all() {
-            let topics = gone.iter().map(|topic| &topic.name);
-            driver.decide(|loaded, now| logic::forget_topics(&driver, loaded, now, topics));
+            driver.decide(|loaded, now| {
+                if !gone.is_empty() {
+                    loaded.coordinator.forget_later(gone.iter().map(|topic| topic.name.clone()));
+                }
+                logic::forget_recreated(&driver, loaded, now)
+            });
         }
     }
 }

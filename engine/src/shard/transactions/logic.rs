@@ -105,6 +105,10 @@ impl<E: Env> Logic<E> for Transactions {
         decision(driver, now, state.wake(now))
     }
 
+    fn free_some(state: &mut Coordinator) -> bool {
+        state.free_some()
+    }
+
     fn is_immediate(refusal: &Refusal) -> bool {
         *refusal == Refusal::Concurrent
     }
