@@ -1,6 +1,7 @@
 //! Zigzag varints as records use them (Protocol Buffers' `sint32` and `sint64`).
 
 /// Takes a 32-bit varint off the front of `rest`; `None` when it is cut or longer than 5 bytes.
+#[inline]
 pub(super) fn take_i32(rest: &mut &[u8]) -> Option<i32> {
     let raw = read_raw(|| rest.split_off_first().copied(), 5)?;
     let raw = u32::try_from(raw & u64::from(u32::MAX)).ok()?;
@@ -8,17 +9,20 @@ pub(super) fn take_i32(rest: &mut &[u8]) -> Option<i32> {
 }
 
 /// Takes a 64-bit varint off the front of `rest`; `None` when it is cut or longer than 10 bytes.
+#[inline]
 pub(super) fn take_i64(rest: &mut &[u8]) -> Option<i64> {
     read_signed(|| rest.split_off_first().copied(), 10)
 }
 
 /// Reads a varint of at most `bytes_max` bytes; `None` if it is truncated or longer.
+#[inline]
 pub(super) fn read_signed(next_byte: impl FnMut() -> Option<u8>, bytes_max: u32) -> Option<i64> {
     let raw = read_raw(next_byte, bytes_max)?;
     Some((raw >> 1).cast_signed() ^ -((raw & 1).cast_signed()))
 }
 
 /// As Kafka's readers, drops bits beyond the type's own in the last byte allowed.
+#[inline]
 fn read_raw(mut next_byte: impl FnMut() -> Option<u8>, bytes_max: u32) -> Option<u64> {
     let mut value = 0;
     for place in 0..bytes_max {
