@@ -51,6 +51,7 @@ mod kafka_security_files;
 mod kafka_tools_read_segments;
 mod kill_under_load;
 mod large_batches;
+mod large_segments;
 mod larger_hosts;
 mod log_tools;
 mod logging;

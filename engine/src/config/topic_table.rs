@@ -147,7 +147,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "4096",
         &[same("log.index.interval.bytes")],
         YES,
-        "The number of log bytes between two entries of the offset index.",
+        "The least number of log bytes between two entries of the offset index. The entries move \
+         further apart as a segment grows, up to 256 KiB.",
     ),
     row(
         "leader.replication.throttled.replicas",

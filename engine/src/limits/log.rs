@@ -173,6 +173,19 @@ pub(crate) const BULK_WRITE_BYTES: u64 = 32 << 10;
 /// Largest index file read into memory, in bytes: twice Kafka's default of `segment.index.bytes`.
 pub const INDEX_FILE_CAP_BYTES: u64 = 20 << 20;
 
+/// Index entries are at least their file position divided by this apart.
+pub(crate) const INDEX_SPACING_SHARE: u64 = 64;
+
+/// That spacing stops growing at so many bytes, which a seek may have to skip. The indexes then
+/// take 80 KiB per GiB of a segment.
+pub(crate) const INDEX_SPACING_MAX_BYTES: u64 = 256 << 10;
+
+/// An index file with at most so many entries keeps all of them when it is loaded.
+pub(crate) const INDEX_UNTHINNED_ENTRIES: usize = 256;
+
+/// The cold readers of one log whose file positions it remembers.
+pub(crate) const RECENT_READS: usize = 32;
+
 /// Largest of the log's other small files, in bytes.
 pub const SMALL_FILE_CAP_BYTES: u64 = 64 << 20;
 

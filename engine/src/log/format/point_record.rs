@@ -1,15 +1,22 @@
-//! The `.point` file: the recovery point of a segment that is not sealed yet.
+//! The `.point` file: the recovery point of the active segment.
 //!
 //! It holds everything that recovery would learn by scanning the segment up to some position: the
 //! seal record, the indexes and the producer state. docs/design/format.md has the bytes.
 
+use std::{io, path::Path};
+
 use super::{
+    files::read_rebuildable,
     frame::{FRAME_BYTES, Format},
     index::Indexes,
+    names::{RECOVERY_POINT_SUFFIX, file_name},
     seal_record::{FileChecksum, RECORD_BYTES, SealRecord},
     snapshot,
 };
-use crate::{fields::Fields, log::producers::Producers};
+use crate::{
+    fields::Fields, io::Disk, limits::SMALL_FILE_CAP_BYTES, log::producers::Producers,
+    types::Offset,
+};
 
 const FORMAT: Format = Format { magic: *b"MRRP", version: 1 };
 
@@ -22,6 +29,19 @@ pub(crate) struct RecoveryPoint {
 }
 
 impl RecoveryPoint {
+    /// The point of the segment at `base`, if it is intact and within the `length` of that file.
+    pub(crate) async fn read(
+        disk: &impl Disk,
+        dir: &Path,
+        base: Offset,
+        length: u64,
+    ) -> io::Result<Option<Self>> {
+        let path = dir.join(file_name(base, RECOVERY_POINT_SUFFIX));
+        let bytes = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
+        let fits = |point: &Self| point.record.base == base && point.record.size <= length;
+        Ok(bytes.and_then(|bytes| Self::decode(&bytes)).filter(fits))
+    }
+
     /// The bytes of its file.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let Self { record, indexes, producers } = self;

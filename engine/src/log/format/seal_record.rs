@@ -129,9 +129,11 @@ pub(crate) async fn load_indexes<D: Disk>(
         let bytes = read_rebuildable(disk, &path, INDEX_FILE_CAP_BYTES).await?;
         io::Result::Ok(bytes.filter(|bytes| FileChecksum::of(bytes) == checksum))
     };
-    let offsets = read(INDEX_SUFFIX, record.index).await?;
-    let times = read(TIME_INDEX_SUFFIX, record.time_index).await?;
     let span = record.end.distance_from(record.base);
-    let both = offsets.zip(times);
-    Ok(both.and_then(|(offsets, times)| Indexes::decode(&offsets, &times, record.size, span)))
+    // A dense file has megabytes, so the first is thinned and freed before the second is read.
+    let offsets = read(INDEX_SUFFIX, record.index).await?;
+    let offsets = offsets.and_then(|bytes| Indexes::decode_offsets(&bytes, record.size, span));
+    let Some(indexes) = offsets else { return Ok(None) };
+    let times = read(TIME_INDEX_SUFFIX, record.time_index).await?;
+    Ok(times.and_then(|bytes| indexes.decode_times(&bytes, span)))
 }

@@ -250,15 +250,14 @@ fn next_to_remove<E: Env>(shared: &Shared<E>, check: Check) -> Option<Offset> {
         return None;
     }
     assert!(!state.status.is_corrupt(), "a corrupt log keeps all it has");
-    let total: u64 = state.segments.iter().map(|segment| segment.size).sum();
     let limits = check.limits(&state);
     let oldest = state.segments.front()?;
     let too_old = is_expired(oldest, limits.ms, check.now_ms);
     let keep_bytes = u64::try_from(limits.bytes).ok();
-    let too_much = keep_bytes.is_some_and(|keep| total - oldest.size >= keep);
+    let too_much = || keep_bytes.is_some_and(|keep| is_enough_without_oldest(&state, keep));
     let deleted = oldest.end <= state.offsets.log_start();
     let visible = oldest.end <= state.offsets.high_watermark();
-    let is_spare = (too_old || too_much) && oldest.end <= limits.below;
+    let is_spare = (too_old || too_much()) && oldest.end <= limits.below;
     if !oldest.is_sealed() || !visible || !(is_spare || deleted) {
         return None;
     }
@@ -278,6 +277,15 @@ fn next_to_remove<E: Env>(shared: &Shared<E>, check: Check) -> Option<Offset> {
     state.tasks.retention.begin_removal(base);
     recycle::offer(&mut state, &oldest);
     Some(base)
+}
+
+/// Whether the segments after the oldest have `keep_bytes`. It visits only those that are kept.
+fn is_enough_without_oldest<E: Env>(state: &State<E>, keep_bytes: u64) -> bool {
+    let mut bytes = 0;
+    state.segments.range(1..).rev().any(|segment| {
+        bytes += segment.size;
+        bytes >= keep_bytes
+    })
 }
 
 async fn remove_oldest<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> {

@@ -15,6 +15,7 @@ use crate::{
         format::{
             files::{self, ignore_missing},
             names::{LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX, file_name},
+            point_record::RecoveryPoint,
             scan::{self, DenseFrom, Scanner},
         },
         recovery::inventory::Names,
@@ -81,7 +82,7 @@ async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset, tail: Tail) 
     let (kept, behind) = names.logs.split_at(names.logs.partition_point(|base| *base <= to));
     let base = *kept.last().ok_or(io::ErrorKind::NotFound)?;
     let file = disk.open(&dir.join(file_name(base, LOG_SUFFIX)), OpenMode::WriteExisting).await?;
-    let (size, end) = last_border(&file, base, to).await?;
+    let (size, end) = last_border(shared, &file, base, to).await?;
     assert!(end <= to, "nothing from there on stays");
     let aside = (tail == Tail::SetAside).then(|| KeptTail::new(disk, dir, shared.env.next_u64()));
     if let Some(aside) = &aside {
@@ -112,9 +113,20 @@ async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset, tail: Tail) 
 }
 
 /// File position and offset behind the last batch of a segment that ends at or before `to`.
-async fn last_border(file: &impl DiskFile, base: Offset, to: Offset) -> io::Result<(u64, Offset)> {
+///
+/// The scan begins at the recovery point, unless the truncation removes batches before that.
+async fn last_border<E: Env>(
+    shared: &Shared<E>,
+    file: &impl DiskFile,
+    base: Offset,
+    to: Offset,
+) -> io::Result<(u64, Offset)> {
     assert!(base <= to, "the segment holds that offset");
-    let mut scanner = Scanner::new(file.clone(), file.length().await?, base, DenseFrom(to));
+    let length = file.length().await?;
+    let point = RecoveryPoint::read(shared.disk(), &shared.dir, base, length).await?;
+    let known = point.map(|point| (point.record.size, point.record.end));
+    let (position, end) = known.filter(|(_, end)| *end <= to).unwrap_or((0, base));
+    let mut scanner = Scanner::new(file.clone(), length, base, DenseFrom(to)).behind(position, end);
     loop {
         let border = (scanner.position(), scanner.end());
         let header = scanner.next().await?.ok_or_else(|| scan::no_batch(to, border.0))?;

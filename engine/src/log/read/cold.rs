@@ -6,7 +6,12 @@
 
 use std::{io, rc::Rc};
 
-use super::{ColdRead, extent::Extent, order::Order, prefetch, read_cached};
+use super::{
+    ColdRead,
+    extent::Extent,
+    prefetch, read_cached,
+    seek::{Source, source},
+};
 use crate::{
     batch::{HEADER_BYTES, Header, checksum},
     error::{Error, Kind, Result},
@@ -18,15 +23,12 @@ use crate::{
     log::{
         format::{
             in_memory,
-            index::{IndexedBatch, Indexes},
             names::{LOG_SUFFIX, file_name},
-            scan::{self, DenseFrom, REMEDY},
-            seal_record::{SealRecord, load_indexes},
+            scan::{self, REMEDY},
         },
-        recovery::reindex::{self, IndexBuilder},
         state::{
             FileOf, PathGuard, Shared,
-            segment::Segment,
+            recent_reads::RecentRead,
             volume::{
                 cache::Cached,
                 read_ahead::{Prefetched, ReadPosition},
@@ -37,16 +39,8 @@ use crate::{
     types::Offset,
 };
 
-/// A segment as a reader needs it.
-struct Source<F> {
-    file: Rc<F>,
-    base: Offset,
-    generation: u64,
-    size: u64,
-    position: u64,
-    /// That of the batches from `position` on.
-    order: Order,
-}
+/// A seek skips small batches in reads of at least this size, so that it needs few of them.
+const SKIP_READ_BYTES: usize = (64 << 10) - DIRECT_ALIGNMENT_BYTES;
 
 /// Whole batches from the one that holds `read.from` on. Empty also when memory is short: nothing
 /// now, and the reader asks again.
@@ -91,7 +85,7 @@ async fn read_segment<E: Env>(
     let mut ahead = shared.volume.read_ahead().take(shared, from).await;
     let is_sequential = ahead.is_some();
     loop {
-        let Some(source) = source(shared, from).await? else {
+        let Some(source) = source(shared, from, ahead.as_ref()).await? else {
             if let Some(error) =
                 shared.failure().filter(|_| shared.state.borrow().status.is_deleted())
             {
@@ -125,6 +119,9 @@ async fn read_segment<E: Env>(
         shared.state.borrow_mut().last_seen = extent.last();
         if !chain.is_empty() {
             shared.volume.read_counts().miss(&chain);
+            if let Some(served) = walk.served.take() {
+                shared.state.borrow_mut().recent_reads.add(served);
+            }
             if let Some(cache) = cache.filter(|_| is_current(shared, base, generation)) {
                 cache.add_read(shared.key, from, &chain);
             }
@@ -193,43 +190,6 @@ pub(crate) fn is_current<E: Env>(shared: &Shared<E>, base: Offset, generation: u
         && state.segment(base).is_some_and(|segment| segment.generation == generation)
 }
 
-/// The file that holds `offset` and where in it to start; `None` when it was deleted. Tried anew
-/// where compaction has put another segment in the place of the one that was found.
-async fn source<E: Env>(
-    shared: &Rc<Shared<E>>,
-    offset: Offset,
-) -> Result<Option<Source<FileOf<E>>>> {
-    loop {
-        let found = {
-            let state = shared.state.borrow();
-            let next = state.segments.partition_point(|segment| segment.base <= offset);
-            let segment = next.checked_sub(1).map(|at| &state.segments[at]);
-            segment
-                .filter(|_| !state.status.is_deleted())
-                .map(|segment| (segment.base, segment.generation))
-        };
-        let Some((base, generation)) = found else { return Ok(None) };
-        let Some(file) = open_file(shared, base).await? else { continue };
-        let Some(indexes) = indexes(shared, base).await? else { continue };
-        let state = shared.state.borrow();
-        let at = state.segments.partition_point(|segment| segment.base < base);
-        let same = |segment: &&Segment<FileOf<E>>| {
-            (segment.base, segment.generation) == (base, generation)
-        };
-        if let Some(segment) = state.segments.get(at).filter(same) {
-            let (size, end) = state.written_part(segment);
-            let growing = segment.indexes();
-            let start = indexes.batch_before(base, offset, growing);
-            let mut order = Order::new(offset, base..end, DenseFrom(state.dense_from), start);
-            if offset < state.dense_from {
-                order.compare_with(indexes.shared(growing));
-            }
-            let position = start.map_or(0, |batch| batch.position);
-            return Ok(Some(Source { file, base, generation, size, position, order }));
-        }
-    }
-}
-
 /// The segment's file, opened if need be; `None` when the segment is gone, or is another one by
 /// now.
 pub(crate) async fn open_file<E: Env>(
@@ -261,102 +221,6 @@ pub(crate) async fn open_file<E: Env>(
         shared.volume.cache().note(shared, base, Cached::File);
     }
     Ok(Some(file))
-}
-
-/// Where a segment's index lies: in memory while it grows, else shared out of the cache.
-pub(crate) enum IndexSource {
-    Growing,
-    Sealed(Rc<Indexes>),
-}
-
-impl IndexSource {
-    /// See [`Indexes::batch_before`].
-    fn batch_before(
-        &self,
-        base: Offset,
-        offset: Offset,
-        growing: &Indexes,
-    ) -> Option<IndexedBatch> {
-        match self {
-            Self::Growing => growing.batch_before(base, offset),
-            Self::Sealed(indexes) => indexes.batch_before(base, offset),
-        }
-    }
-
-    /// All of it, for as long as a read takes. Copied while the segment grows.
-    fn shared(self, growing: &Indexes) -> Rc<Indexes> {
-        match self {
-            Self::Growing => Rc::new(growing.clone()),
-            Self::Sealed(indexes) => indexes,
-        }
-    }
-
-    /// See [`Indexes::offset_before`].
-    pub(crate) fn offset_before(&self, base: Offset, time_ms: i64, growing: &Indexes) -> Offset {
-        match self {
-            Self::Growing => growing.offset_before(base, time_ms),
-            Self::Sealed(indexes) => indexes.offset_before(base, time_ms),
-        }
-    }
-}
-
-/// The segment's indexes, loaded and checked at first use, rebuilt when corrupt; `None` when the
-/// segment is gone, or is another one by now.
-pub(crate) async fn indexes<E: Env>(
-    shared: &Rc<Shared<E>>,
-    base: Offset,
-) -> Result<Option<IndexSource>> {
-    let (record, generation) = match shared.state.borrow_mut().segment(base) {
-        None => return Ok(None),
-        Some(segment) if !segment.is_sealed() => return Ok(Some(IndexSource::Growing)),
-        Some(segment) => {
-            if let Some(indexes) = segment.cached_indexes() {
-                return Ok(Some(IndexSource::Sealed(indexes.clone())));
-            }
-            (segment.seal().expect("a sealed segment has its record"), segment.generation)
-        }
-    };
-    let loaded = load_or_rebuild(shared, &record).await;
-    if !is_current(shared, base, generation) {
-        return Ok(None);
-    }
-    let mut state = shared.state.borrow_mut();
-    let Some(segment) = state.segment(base) else { return Ok(None) };
-    let Some(indexes) = loaded? else { return Ok(None) };
-    let bytes = indexes.held_bytes();
-    let indexes = Rc::new(indexes);
-    segment.cache_indexes(indexes.clone());
-    drop(state);
-    shared.volume.cache().note(shared, base, Cached::Indexes(bytes));
-    Ok(Some(IndexSource::Sealed(indexes)))
-}
-
-async fn load_or_rebuild<E: Env>(
-    shared: &Rc<Shared<E>>,
-    record: &SealRecord,
-) -> Result<Option<Indexes>> {
-    let Some(paths) = PathGuard::begin(shared) else { return Ok(None) };
-    let loaded = load_indexes(shared.disk(), &shared.dir, record).await;
-    drop(paths);
-    match loaded.map_err(|error| read_error(shared, record.base, &error))? {
-        Some(indexes) => Ok(Some(indexes)),
-        None => {
-            reindex::note(shared, record.base);
-            rebuild(shared, record).await
-        }
-    }
-}
-
-/// The indexes of a sealed segment by a walk over its headers.
-async fn rebuild<E: Env>(shared: &Rc<Shared<E>>, record: &SealRecord) -> Result<Option<Indexes>> {
-    let Some(file) = open_file(shared, record.base).await? else { return Ok(None) };
-    let mut builder = IndexBuilder::new((*file).clone(), *record, &shared.state.borrow());
-    loop {
-        let header = builder.scanner.next_header().await;
-        if !builder.add(header.map_err(|error| read_error(shared, record.base, &error))?) {
-            return Ok(Some(builder.into_indexes()));
-        }
-    }
 }
 
 /// Whether it was the shard's buffers that did not suffice.
@@ -400,22 +264,30 @@ struct Walk<'a, F> {
     reached: Option<ResponseEnd>,
     /// The same with the last batch, while the next one may say that its offsets are corrupt.
     doubtful: Option<ResponseEnd>,
+    /// The response, once its checksums are verified.
+    served: Option<RecentRead>,
 }
 
 impl<'a, F: DiskFile> Walk<'a, F> {
-    /// A walk from where the index says, or, with the segment's bytes read ahead, from there.
-    fn new(mut source: Source<F>, from: Offset, pool: &'a Pool, ahead: Option<Prefetched>) -> Self {
-        let mut chain = Chain::new();
-        if let Some(ahead) =
-            ahead.filter(|ahead| (ahead.base, ahead.generation) == (source.base, source.generation))
-        {
-            source.position = ahead.position;
-            source.order.begin_at(ahead.position);
-            chain = ahead.bytes;
-        }
+    /// A walk from the position of `source`, with the bytes that were read `ahead` from there.
+    fn new(source: Source<F>, from: Offset, pool: &'a Pool, ahead: Option<Prefetched>) -> Self {
+        let ahead = ahead.filter(|it| (it.base, it.generation) == (source.base, source.generation));
+        let chain = ahead.map_or_else(Chain::new, |ahead| ahead.bytes);
         assert!(source.position <= source.size, "a walk starts within its segment");
         let (passed, first, whole, reached, doubtful) = (None, None, 0, None, None);
-        Self { source, pool, at: 0, chain, from, passed, first, whole, reached, doubtful }
+        Self {
+            source,
+            pool,
+            at: 0,
+            chain,
+            from,
+            passed,
+            first,
+            whole,
+            reached,
+            doubtful,
+            served: None,
+        }
     }
 
     /// Where a reader goes on, with the bytes read beyond the answer.
@@ -451,7 +323,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
 
     /// The batches from `first` to `end` of the chain, or those before one with a wrong checksum.
     fn intact_part(&mut self, first: usize, end: usize) -> io::Result<Chain> {
-        let mut at = first;
+        let (mut at, mut offsets) = (first, self.from..self.from);
         while at < end {
             let header = Header::from_chain(&self.chain, at).expect("it was walked over");
             let payload = self.chain.sub(at + HEADER_BYTES..at + header.size_bytes());
@@ -464,8 +336,12 @@ impl<'a, F: DiskFile> Walk<'a, F> {
                 break;
             }
             at += header.size_bytes();
+            offsets = offsets.start.min(header.base_offset)..header.next_offset();
         }
         assert!(at <= end, "an answer ends with a batch");
+        let Source { base, generation, position, .. } = self.source;
+        let positions = position + first as u64..position + at as u64;
+        self.served = Some(RecentRead { segment: (base, generation), offsets, positions });
         Ok(self.chain.sub(first..at))
     }
 
@@ -545,7 +421,10 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             return Ok(None);
         }
         while self.chain.len() < self.at + HEADER_BYTES {
-            self.load(extent.bytes_to_load(self.at + HEADER_BYTES - self.chain.len())).await?;
+            let wanted = extent.bytes_to_load(self.at + HEADER_BYTES - self.chain.len());
+            let is_skipping = self.first.is_none()
+                && self.passed.is_some_and(|(header, _)| header.size_bytes() < SKIP_READ_BYTES);
+            self.load(if is_skipping { wanted.max(SKIP_READ_BYTES) } else { wanted }).await?;
         }
         let header = Header::from_chain(&self.chain, self.at)
             .filter(Header::is_plausible)

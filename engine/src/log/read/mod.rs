@@ -10,9 +10,8 @@ pub(crate) mod cold;
 mod extent;
 pub(crate) mod order;
 pub(crate) mod prefetch;
+mod seek;
 pub(crate) mod timestamps;
-
-use std::rc::Rc;
 
 use crate::{
     io::{Env, buf::Chain},
@@ -123,34 +122,33 @@ fn read_cached<E: Env>(shared: &Shared<E>, read: ColdRead) -> Option<Chain> {
     Some(batches)
 }
 
-/// Bytes from `from` to `up_to`, by the tail's positions or the indexes in memory; whole segments
-/// count as they are. An estimate: within an index interval, or a segment whose index is not
-/// cached.
+/// Bytes from `from` to `up_to`. It is exact in the tail and for a sequential reader, and otherwise
+/// an estimate from the index entries in memory.
 pub(crate) fn bytes_between<E: Env>(shared: &Shared<E>, from: Offset, up_to: Offset) -> usize {
     let state = shared.state.borrow();
     let up_to = up_to.min(state.offsets.log_end());
     if from >= up_to {
         return 0;
     }
-    let bytes = position(&state, up_to).saturating_sub(position(&state, from));
+    let index_of =
+        |offset| state.segments.partition_point(|it| it.base <= offset).saturating_sub(1);
+    let passed = state.segments.range(index_of(from)..index_of(up_to));
+    let passed_bytes: u64 = passed.map(|segment| segment.size).sum();
+    let bytes = (passed_bytes + position(&state, up_to)).saturating_sub(position(&state, from));
     // At least one batch lies between.
     usize::try_from(bytes).unwrap_or(usize::MAX).max(1)
 }
 
-/// Bytes of the log before `offset`, roughly; only differences mean something.
+/// The position of `offset` in its segment, roughly.
 fn position<E: Env>(state: &State<E>, offset: Offset) -> u64 {
-    let next = state.segments.partition_point(|segment| segment.base <= offset);
-    let before: u64 =
-        state.segments.iter().take(next.saturating_sub(1)).map(|segment| segment.size).sum();
-    let Some(segment) = next.checked_sub(1).and_then(|at| state.segments.get(at)) else {
-        return 0;
-    };
+    let Some(segment) = state.segment_at(offset) else { return 0 };
     if offset >= segment.end {
-        return before + segment.size;
+        return segment.size;
     }
-    if state.tail.first_offset().is_some_and(|first| offset >= first.max(segment.base)) {
-        return before + (state.tail.locate(offset) - segment.origin);
+    if state.tail.first_offset().is_some_and(|first| offset >= first) {
+        return state.tail.locate(offset) - segment.origin;
     }
-    let indexes = segment.cached_indexes().map_or(segment.indexes(), Rc::as_ref);
-    before + indexes.position_before(segment.base, offset)
+    state.recent_reads.position(segment, offset).unwrap_or_else(|| {
+        segment.indexes().estimate_position(segment.base..segment.end, segment.size, offset)
+    })
 }

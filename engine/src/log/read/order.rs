@@ -83,7 +83,7 @@ impl Order {
             // Only its length matters, so that corruption to it is nothing to who reads behind it.
             Some(batch) if self.is_passed(batch) => batch.last_offset.plus(1),
             Some(batch) if batch.last_offset != header.last_offset() => return None,
-            _ if !follows => return None,
+            _ if !follows => self.end_if_passed(header)?,
             _ => header.next_offset(),
         };
         if end > self.span.end {
@@ -101,6 +101,13 @@ impl Order {
     fn is_passed(&self, batch: IndexedBatch) -> bool {
         let is_ahead = self.expected.is_none_or(|expected| expected <= self.from);
         is_ahead && batch.last_offset < self.from
+    }
+
+    /// Where a batch with a corrupt base offset ends, if that is before the offset looked for.
+    /// Without gaps its number of offsets tells, and the batch that is served has to agree.
+    fn end_if_passed(&self, header: &Header) -> Option<Offset> {
+        let start = self.expected.filter(|expected| *expected >= self.dense_from.0)?;
+        Some(start.plus(i64::from(header.last_offset_delta) + 1)).filter(|end| *end <= self.from)
     }
 
     /// Whether the offsets of the last batch are beyond doubt. Else the next header, or the end of

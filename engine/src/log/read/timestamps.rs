@@ -6,7 +6,7 @@
 
 use std::rc::Rc;
 
-use super::{Read, cold, read};
+use super::{Read, cold, read, seek};
 use crate::{
     batch::{
         CodecError, Header, RecordError, TimestampedOffset, first_at_or_after,
@@ -36,18 +36,18 @@ pub(crate) async fn offset_for_timestamp<E: Env>(
 ) -> Result<Option<TimestampedOffset>> {
     let mut from = shared.state.borrow().offsets.log_start();
     while let Some(base) = next_late_segment(shared, from, timestamp_ms) {
-        let Some(found) = cold::indexes(shared, base).await? else {
+        if !seek::cache_indexes(shared, base).await? {
             // Retention has taken the segment, or the whole log has been deleted.
             if shared.state.borrow().status.is_deleted() {
                 break;
             }
             continue;
-        };
+        }
         let (near, end) = {
             let mut state = shared.state.borrow_mut();
             let log_start = state.offsets.log_start();
             let Some(segment) = state.segment(base) else { continue };
-            let near = found.offset_before(base, timestamp_ms, segment.indexes());
+            let near = segment.indexes().offset_before(base, timestamp_ms);
             (near.max(from).max(log_start), segment.end)
         };
         let hit = search(shared, near, end.min(up_to), Wanted::AtOrAfter(timestamp_ms));
@@ -156,6 +156,8 @@ async fn search<E: Env>(
             from = header.next_offset();
             at = end;
         }
+        // Reads from memory wait for nothing.
+        shared.env.yield_now().await;
     }
 }
 
@@ -184,6 +186,10 @@ async fn find<E: Env>(
     wanted: Wanted,
 ) -> Option<TimestampedOffset> {
     const OVER_CAP: RecordError = RecordError::Codec(CodecError::OverCap);
+    let is_too_early = matches!(wanted, Wanted::AtOrAfter(ms) if header.max_timestamp_ms < ms);
+    if is_too_early && header.has_usable_max_timestamp() {
+        return None;
+    }
     let mut found = Err(OVER_CAP);
     if payload.len() <= QUICK_RECORDS_BYTES {
         found = find_within(header, payload, log_start, wanted, QUICK_RECORDS_BYTES);

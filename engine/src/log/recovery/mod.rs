@@ -29,11 +29,11 @@ use std::{collections::VecDeque, io, path::Path, rc::Rc};
 use crate::{
     error::{Error, Kind},
     io::{Disk, DiskFile, Env, OpenMode, buf::Pool, sticky::StickyDisk},
-    limits::{DIRECT_ALIGNMENT_BYTES, SMALL_FILE_CAP_BYTES},
+    limits::DIRECT_ALIGNMENT_BYTES,
     log::{
         format::{
             durable_end,
-            files::{self, ignore_missing, read_rebuildable},
+            files::{self, ignore_missing},
             in_memory,
             names::{
                 LOG_SUFFIX, PRODUCERS_SUFFIX, RECOVERY_POINT_SUFFIX, RECYCLE_GUARD_SUFFIX,
@@ -219,7 +219,10 @@ impl<E: Env> Recovery<'_, E> {
                 match load_indexes(self.disk, self.dir, &record).await? {
                     Some(indexes) => {
                         let file = self.open(found.base).await?;
-                        Ok(Segment::resumed(&record, indexes, file, self.now_ms))
+                        let mut segment = Segment::resumed(&record, indexes, file, self.now_ms);
+                        let point = self.recovery_point(inventory, &found).await?;
+                        segment.keep_recovery_point(point.map_or(0, |point| point.record.size));
+                        Ok(segment)
                     }
                     None => self.scan_segment(inventory, found, next).await,
                 }
@@ -233,16 +236,26 @@ impl<E: Env> Recovery<'_, E> {
         Ok(Rc::new(self.disk.open(&path, OpenMode::Write).await?))
     }
 
+    /// The point of a segment, if it is good and the file reaches that far.
+    async fn recovery_point(
+        &self,
+        inventory: &Inventory,
+        found: &FoundSegment,
+    ) -> io::Result<Option<RecoveryPoint>> {
+        if !inventory.names.points.contains(&found.base) {
+            return Ok(None);
+        }
+        RecoveryPoint::read(self.disk, self.dir, found.base, found.length).await
+    }
+
     /// A segment up to its recovery point, or empty; the inventory has the producers of that place.
     async fn known_part(
         &self,
         inventory: &mut Inventory,
         found: &FoundSegment,
     ) -> io::Result<Segment<FileOf<E>>> {
-        let has_one =
-            inventory.names.points.contains(&found.base) && found.base >= inventory.replay_from;
-        let point =
-            if has_one { read_recovery_point(self.disk, self.dir, found).await? } else { None };
+        let point = self.recovery_point(inventory, found).await?;
+        let point = point.filter(|_| found.base >= inventory.replay_from);
         let Some(RecoveryPoint { record, indexes, producers }) = point else {
             return Ok(Segment::empty(found.base, 0, self.now_ms));
         };
@@ -543,18 +556,4 @@ fn number_segments<F>(segments: &mut VecDeque<Segment<F>>) {
         segment.origin = origin;
         origin = segment.virtual_end().next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64);
     }
-}
-
-/// The point of a segment, if it is good and the file reaches that far.
-async fn read_recovery_point<D: Disk>(
-    disk: &D,
-    dir: &Path,
-    found: &FoundSegment,
-) -> io::Result<Option<RecoveryPoint>> {
-    let path = dir.join(file_name(found.base, RECOVERY_POINT_SUFFIX));
-    let bytes = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
-    let fits = |point: &RecoveryPoint| {
-        point.record.base == found.base && point.record.size <= found.length
-    };
-    Ok(bytes.and_then(|bytes| RecoveryPoint::decode(&bytes)).filter(fits))
 }

@@ -8,6 +8,7 @@
 pub(crate) mod age;
 pub(crate) mod epoch_cache;
 pub(crate) mod offsets;
+pub(crate) mod recent_reads;
 pub(crate) mod segment;
 pub(crate) mod status;
 pub(crate) mod tail;
@@ -29,6 +30,7 @@ use crate::{
 };
 use epoch_cache::EpochCache;
 use offsets::LogOffsets;
+use recent_reads::RecentReads;
 use segment::Segment;
 use status::Status;
 use tail::{Evicted, Tail};
@@ -68,6 +70,7 @@ pub(crate) struct State<E: Env> {
     pub(crate) epochs: EpochCache,
     /// Gaps between the offsets of batches are legal below this offset.
     pub(crate) dense_from: Offset,
+    pub(crate) recent_reads: RecentReads,
     pub(crate) writer: Writer,
     pub(crate) tasks: Tasks,
     /// The batch at which the last cold read has stopped.
@@ -105,6 +108,7 @@ impl<E: Env> State<E> {
             producers: Producers::default(),
             epochs: EpochCache::default(),
             dense_from: Offset(0),
+            recent_reads: RecentReads::default(),
         }
     }
 
@@ -117,6 +121,19 @@ impl<E: Env> State<E> {
     pub(crate) fn segment(&mut self, base: Offset) -> Option<&mut Segment<FileOf<E>>> {
         let at = self.segments.partition_point(|segment| segment.base < base);
         self.segments.get_mut(at).filter(|segment| segment.base == base)
+    }
+
+    /// The segment with the largest base offset up to `offset`.
+    pub(crate) fn segment_at(&self, offset: Offset) -> Option<&Segment<FileOf<E>>> {
+        let next = self.segments.partition_point(|segment| segment.base <= offset);
+        self.segments.get(next.checked_sub(1)?)
+    }
+
+    /// The oldest rolled segment that is not sealed.
+    pub(crate) fn first_unsealed(&self) -> Option<&Segment<FileOf<E>>> {
+        let (sealed_below, active) = (self.tasks.sealer.sealed_below(), self.segments.len() - 1);
+        let first = self.segments.partition_point(|segment| segment.base < sealed_below);
+        self.segments.range(first.min(active)..active).find(|segment| !segment.is_sealed())
     }
 
     /// Bytes appended but not with the device yet.

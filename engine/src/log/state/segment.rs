@@ -13,7 +13,7 @@ use crate::{
     batch::Header,
     log::{
         format::{
-            index::{Indexes, SegmentIndex},
+            index::Indexes,
             recycle_guard::RecycleGuard,
             seal_record::{FileChecksum, SealRecord},
         },
@@ -65,7 +65,7 @@ pub(crate) struct Segment<F> {
     point_bytes: u64,
     point_ms: i64,
     /// The indexes of a segment that is not sealed.
-    growing: SegmentIndex,
+    growing: Indexes,
     /// The indexes of a sealed segment, while they are cached.
     cached: Option<Rc<Indexes>>,
     seal: Option<SealRecord>,
@@ -97,7 +97,7 @@ impl<F> Segment<F> {
             age: Age::new(0, now_ms),
             point_bytes: 0,
             point_ms: now_ms,
-            growing: SegmentIndex::default(),
+            growing: Indexes::default(),
             cached: None,
             seal: None,
             needs_reindex: false,
@@ -126,8 +126,7 @@ impl<F> Segment<F> {
 
     /// A sealed segment with what it needs to take appends again after [`Segment::reopen`].
     pub(crate) fn resumed(record: &SealRecord, indexes: Indexes, file: Rc<F>, now_ms: i64) -> Self {
-        let growing = SegmentIndex::resumed(indexes);
-        Self { growing, file: Some(file), ..Self::sealed(record, now_ms) }
+        Self { growing: indexes, file: Some(file), ..Self::sealed(record, now_ms) }
     }
 
     /// An open segment as it was at a recovery point.
@@ -135,7 +134,7 @@ impl<F> Segment<F> {
         Self {
             phase: Phase::Open,
             seal: None,
-            growing: SegmentIndex::resumed(indexes),
+            growing: indexes,
             point_bytes: record.size,
             ..Self::sealed(record, now_ms)
         }
@@ -166,9 +165,7 @@ impl<F> Segment<F> {
             (self.max_timestamp_ms, self.max_timestamp_offset),
             index_interval_bytes,
         );
-        let bytes = header.size_bytes() as u64;
-        self.growing.count_bytes(bytes);
-        self.size += bytes;
+        self.size += header.size_bytes() as u64;
         self.end = last.plus(1);
         assert!(self.end > header.base_offset, "a batch brings its segment forward");
     }
@@ -198,9 +195,9 @@ impl<F> Segment<F> {
         self.begun_ms
     }
 
-    /// The index entries so far. Empty after sealing: see [`Segment::cached_indexes`].
+    /// The index entries in memory. A sealed segment has none unless they are cached.
     pub(crate) fn indexes(&self) -> &Indexes {
-        self.growing.entries()
+        self.cached.as_deref().unwrap_or(&self.growing)
     }
 
     /// Whether an index file would exceed `cap_bytes` with one more entry.
@@ -217,7 +214,7 @@ impl<F> Segment<F> {
 
     /// Consumes the segment and returns its index entries.
     pub(crate) fn into_indexes(self) -> Indexes {
-        self.growing.into_entries()
+        self.growing
     }
 
     /// The seal record that the segment would get now, with the checksums of `indexes`.
@@ -268,13 +265,19 @@ impl<F> Segment<F> {
         self.phase = Phase::Sealed;
         self.preallocated = record.size;
         self.seal = Some(record);
-        self.growing = SegmentIndex::default();
+        self.growing = Indexes::default();
         self.producers_at_end = None;
         self.file = None;
         self.guard = None;
     }
 
-    /// Whether recovery started from a recovery point, or one has been begun since.
+    /// Adopts the recovery point that a clean shutdown left at `point_bytes`.
+    pub(crate) fn keep_recovery_point(&mut self, point_bytes: u64) {
+        assert!(point_bytes <= self.size, "a recovery point lies within its segment");
+        self.point_bytes = point_bytes;
+    }
+
+    /// Whether recovery found a recovery point, or one has been begun since.
     pub(crate) fn has_recovery_point(&self) -> bool {
         self.point_bytes > 0
     }

@@ -290,7 +290,7 @@ fn a_damaged_index_is_rebuilt_from_the_segment() {
     }
     let (log, report) = world.open(&small_segments());
     assert!(report.damage.is_empty());
-    assert_eq!(world.read_all(&log), all);
+    assert_eq!(world.read_by_seeks(&log), all);
     for offset in 0..30 {
         let Read::Cold(cold) = log.read(Offset(offset), 1, end(&log)) else { continue };
         let log = log.clone();

@@ -10,7 +10,7 @@ use crate::{
         format::{
             durable_end::{Checkpoint, CheckpointFile},
             frame::{FRAME_BYTES, Format},
-            index::{Indexes, SegmentIndex},
+            index::Indexes,
             leader_epochs::Epochs,
             seal_record::SealRecord,
             snapshot,
@@ -112,18 +112,17 @@ fn indexes() {
         let decode = || Indexes::decode(&of_offsets, &of_times, size, span);
         let (decoded, counts) = counted(decode);
         assert!(counts.peak <= i64::try_from(2 * both + 100).expect("small"), "{counts:?}");
-        let Some(indexes) = decoded else { return false };
+        let Some(mut indexes) = decoded else { return false };
         assert_eq!((indexes.encode_offsets(), indexes.encode_times()), (of_offsets, of_times));
         let base = Offset(random.pick(&[0, 7, i64::MAX / 2]));
         let end = base.plus(span);
         let looked_for = Offset(base.0 + i64::from(random.byte()));
-        assert!(indexes.position_before(base, looked_for) < size);
+        assert!(indexes.batch_before(base, looked_for).is_none_or(|it| it.position < size));
+        assert!(indexes.estimate_position(base..end, size, looked_for) < size);
         let time_ms = random.bits().cast_signed();
         assert!((base..end).contains(&indexes.offset_before(base, time_ms)));
         // A segment that was sealed by a clean stop grows on.
-        let mut growing = SegmentIndex::resumed(indexes);
-        growing.count_bytes(1);
-        growing.add(base, end, size, (time_ms, end), 0);
+        indexes.add(base, end, size, (time_ms, end), 0);
         true
     });
 }

@@ -71,7 +71,11 @@ fn damaged_index_files_are_replaced_by_good_ones() {
     let (log, _) = world.open(&small_segments());
     world.sim.advance(SOON);
     assert!(index_files(&world) != good, "a start reads no index");
+    let flipped = index_files(&world);
     assert_eq!(world.read_all(&log), all);
+    world.sim.advance(SOON);
+    assert!(index_files(&world) == flipped, "a sequential reader reads none either");
+    assert_eq!(world.read_by_seeks(&log), all);
     world.sim.advance(SOON);
     assert!(index_files(&world) == good, "by their checksums, once used");
 }
@@ -88,7 +92,7 @@ fn an_index_made_again_with_another_interval_is_as_good() {
     drop(log);
     let world = world.power_cut();
     let (log, _) = world.open(&small_segments());
-    assert_eq!(world.read_all(&log), all);
+    assert_eq!(world.read_by_seeks(&log), all);
     world.sim.advance(SOON);
     assert!(index_files(&world) == made, "its seal vouches for it");
 }
@@ -109,7 +113,7 @@ fn index_files_wait_for_room_and_descriptors_and_nothing_fails() {
         world.sim.advance(Duration::from_secs(1_000));
         assert!(index_files(&world) == cut_files && log.failure().is_none());
         if is_full {
-            assert_eq!(world.read_all(&log), all, "the index in memory serves");
+            assert_eq!(world.read_by_seeks(&log), all, "the index in memory serves");
         }
         disk.set_room(usize::MAX);
         disk.heal();
@@ -227,10 +231,10 @@ fn a_segment_that_cannot_be_read_to_its_end_keeps_its_index_files() {
     world.sim.disk().edit(&file("00000000000000000000.log"), |bytes| bytes[third] ^= 0x40);
     let (log, report) = world.open(&small_segments());
     assert_eq!(report.damage, Vec::<String>::new(), "a seal is believed");
-    let Read::Cold(cold) = log.read(Offset(0), 1, end(&log)) else { panic!("on disk") };
+    let Read::Cold(cold) = log.read(Offset(1), 1, end(&log)) else { panic!("on disk") };
     let reading = log.clone();
     let chain = world.sim.block_on(async move { reading.read_cold(cold).await }).expect("whole");
-    assert_eq!(Header::from_chain(&chain, 0).expect("a batch").base_offset, Offset(0));
+    assert_eq!(Header::from_chain(&chain, 0).expect("a batch").base_offset, Offset(1));
     world.sim.advance(SOON);
     let (found, kept) = (index_files(&world), &cut_files[..2]);
     assert!(found[..2] == *kept && found[2..] == good[2..], "the other segments' are made again");

@@ -25,6 +25,7 @@ mod replica_damage;
 mod retention;
 mod rot;
 mod sealing;
+mod seeks;
 mod shortage;
 mod tail;
 mod timestamps;
@@ -135,6 +136,30 @@ impl World {
     pub(super) fn read_all(&self, log: &Log<FakeEnv>) -> Vec<u8> {
         let log = log.clone();
         self.sim.block_on(async move { read_through(&log, 10_000).await })
+    }
+
+    /// As [`World::read_all`] for a log without gaps, but backwards, which takes the indexes.
+    fn read_by_seeks(&self, log: &Log<FakeEnv>) -> Vec<u8> {
+        let (mut batches, mut next) = (Vec::new(), end(log));
+        while next > log.offsets().log_start() {
+            let batch = self.read(log, Offset(next.0 - 1), 1);
+            next = Header::from_prefix(&batch).expect("a batch").base_offset;
+            batches.push(batch);
+        }
+        batches.reverse();
+        batches.concat()
+    }
+
+    /// One read, from memory or from the disk.
+    fn read(&self, log: &Log<FakeEnv>, from: Offset, max_bytes: usize) -> Vec<u8> {
+        let log = log.clone();
+        self.sim.block_on(async move {
+            match log.read(from, max_bytes, end(&log)) {
+                Read::Ready(chain) => chain.to_vec(),
+                Read::Cold(cold) => log.read_cold(cold).await.expect("readable").to_vec(),
+                other => panic!("{from} reads as {other:?}"),
+            }
+        })
     }
 
     /// Every file of the log's directory.

@@ -214,8 +214,8 @@ async fn sync_each<E: Env>(env: &E, files: impl Iterator<Item = Rc<FileOf<E>>>) 
 fn files_to_sync<E: Env>(log: &Shared<E>) -> Vec<Rc<FileOf<E>>> {
     let state = log.state.borrow();
     let durable_end = state.offsets.durable_end();
-    let undurable = state.segments.iter().filter(|segment| segment.end > durable_end);
-    undurable.filter_map(|segment| segment.file.clone()).collect()
+    let durable = state.segments.partition_point(|segment| segment.end <= durable_end);
+    state.segments.range(durable..).filter_map(|segment| segment.file.clone()).collect()
 }
 
 /// Notes what the flush about to be submitted will cover.

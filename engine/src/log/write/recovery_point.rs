@@ -1,8 +1,9 @@
 //! Writes recovery points of the active segment, so that recovery scans only what came after the
 //! last one.
 //!
-//! Invariant: a recovery point covers only durable bytes. Sealing removes it, and so does a startup
-//! that does not use it. If it is missing or corrupt, recovery scans the whole segment.
+//! Invariant: a recovery point covers only durable bytes. Sealing a rolled segment removes it, and
+//! so does opening a log that it does not fit. If it is missing or corrupt, recovery scans the
+//! whole segment.
 
 use std::{io, rc::Rc};
 
@@ -29,7 +30,10 @@ pub(crate) fn is_due<E: Env>(state: &State<E>, is_idle: bool) -> bool {
     let active = state.segments.back().expect("a log has a segment");
     let last_append_ms = state.tasks.periodic_check.last_append_ms();
     let is_old = last_append_ms.saturating_sub(active.recovery_point_ms()) >= RECOVERY_POINT_MS;
-    let due_bytes = if is_idle || is_old { RECOVERY_POINT_MIN_BYTES } else { RECOVERY_POINT_BYTES };
+    // An idle replica's uncommitted records are likely to be truncated, which needs the old point.
+    let is_settled = is_idle && state.offsets.high_watermark() == state.offsets.log_end();
+    let due_bytes =
+        if is_settled || is_old { RECOVERY_POINT_MIN_BYTES } else { RECOVERY_POINT_BYTES };
     let entries = state.producers.snapshot_entries() as u64;
     let due_bytes = due_bytes.max(entries * RECOVERY_POINT_BYTES_PER_ENTRY);
     !state.status.has_ended()
@@ -75,8 +79,7 @@ fn begin<E: Env>(state: &mut State<E>, now_ms: i64) -> Option<RecoveryPoint> {
 /// bytes to be written, the writer may wait for seals ([`seal::caught_up`]), and those would wait
 /// for the recovery point.
 pub(crate) fn may_begin<E: Env>(state: &State<E>) -> bool {
-    let mut complete = state.segments.iter().rev().skip(1);
-    !state.tasks.sealer.is_busy() && complete.all(|segment| segment.is_sealed())
+    !state.tasks.sealer.is_busy() && state.first_unsealed().is_none()
 }
 
 async fn write_when_durable<E: Env>(

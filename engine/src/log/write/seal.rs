@@ -36,6 +36,9 @@ use crate::{
 pub(crate) fn start<E: Env>(shared: &Rc<Shared<E>>) {
     {
         let mut state = shared.state.borrow_mut();
+        let active = state.active().base;
+        let sealed_below = state.first_unsealed().map_or(active, |segment| segment.base);
+        state.tasks.sealer.set_sealed_below(sealed_below);
         let waits = state.tasks.sealer.is_busy()
             || state.tasks.sealer.is_backing_off()
             || state.status.has_failed();
@@ -78,6 +81,7 @@ async fn seal_complete<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
         let next = next_complete(&shared.state.borrow());
         let Some(base) = next else { return Ok(()) };
         seal(shared, base).await?;
+        shared.state.borrow_mut().tasks.sealer.set_sealed_below(base);
         shared.changed.notify();
         checkpoint::write(shared).await?;
     }
@@ -106,10 +110,8 @@ fn next_complete<E: Env>(state: &State<E>) -> Option<Offset> {
     if state.status.has_failed() || state.status.is_corrupt() {
         return None;
     }
-    let complete = state.segments.iter().rev().skip(1).rev();
-    let durable_end = state.offsets.durable_end();
-    let mut open = complete.filter(|segment| !segment.is_sealed() && segment.end <= durable_end);
-    open.next().map(|segment| segment.base)
+    let oldest = state.first_unsealed()?;
+    (oldest.end <= state.offsets.durable_end()).then_some(oldest.base)
 }
 
 /// What sealing writes.
@@ -138,8 +140,11 @@ pub(crate) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
     trim(shared, &file, record.size).await?;
     file.sync().await?;
     // Durable with the first of the files below, and so before the record.
-    for suffix in [RECYCLE_GUARD_SUFFIX, RECOVERY_POINT_SUFFIX] {
-        ignore_missing(disk.remove_file(&path(base, suffix)).await)?;
+    ignore_missing(disk.remove_file(&path(base, RECYCLE_GUARD_SUFFIX)).await)?;
+    // The active segment loses its seal with the next append or truncation, so it keeps its point.
+    let is_rolled = shared.state.borrow_mut().active().base != base;
+    if is_rolled {
+        ignore_missing(disk.remove_file(&path(base, RECOVERY_POINT_SUFFIX)).await)?;
     }
     write_epochs(shared).await?;
     if let Some(producers) = work.producers {

@@ -6,7 +6,10 @@
 
 use std::time::Duration;
 
-use crate::limits::{SEAL_PAUSE_MAX_MS, SHORTAGE_PAUSE_MS};
+use crate::{
+    limits::{SEAL_PAUSE_MAX_MS, SHORTAGE_PAUSE_MS},
+    types::Offset,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Activity {
@@ -21,12 +24,29 @@ pub(crate) struct Sealer {
     /// A seal ran out of space or descriptors, and its retry timer has not fired yet.
     is_backing_off: bool,
     backoff_ms: u64,
+    sealed_below: Offset,
 }
 
 impl Sealer {
     /// An idle sealer.
     pub(super) fn new() -> Self {
-        Self { activity: Activity::Idle, is_backing_off: false, backoff_ms: SHORTAGE_PAUSE_MS }
+        Self {
+            activity: Activity::Idle,
+            is_backing_off: false,
+            backoff_ms: SHORTAGE_PAUSE_MS,
+            sealed_below: Offset(0),
+        }
+    }
+
+    /// All segments with a lower base offset are sealed. Each flush looks for a segment to seal,
+    /// and need not visit those.
+    pub(crate) fn sealed_below(&self) -> Offset {
+        self.sealed_below
+    }
+
+    /// Raises [`Sealer::sealed_below`].
+    pub(crate) fn set_sealed_below(&mut self, base: Offset) {
+        self.sealed_below = base;
     }
 
     /// Whether a seal or a recovery point is being written.
