@@ -325,14 +325,14 @@ pub const STALLED_SHARE: usize = 2;
 /// How long a batch that found no room waits before it is tried again.
 pub const STALLED_RETRY: Duration = Duration::from_millis(1);
 
-/// The stalled partitions that a shard retries before it yields to other tasks.
-pub(crate) const STALLED_RETRIES_AT_A_TIME: usize = 16;
+/// The stalled partitions that a shard retries per [`STALLED_RETRY`], and in one turn.
+pub(crate) const STALLED_RETRIES_AT_A_TIME: usize = 8;
 
 /// A log may have this many unwritten bytes although the tails of its volume exceed their budget.
 pub(crate) const QUIET_LOG_UNWRITTEN_BYTES: u64 = 16 << 10;
 
 /// The unwritten tail chunks in a row after which an eviction stops. The next one continues there.
-pub(crate) const EVICTION_MISSES_MAX: usize = 256;
+pub(crate) const EVICTION_MISSES_MAX: usize = 128;
 
 /// Longest batch that is copied out of memory that it keeps without need while it waits for room,
 /// in bytes. A longer one fills most of what it lies in.

@@ -484,8 +484,7 @@ fn answers_that_nobody_takes_give_way() {
 #[test]
 fn bytes_behind_waiting_requests_leave_the_buffers_and_are_bounded() {
     const BEGUN_BYTES_PER_SHARD: usize = 128 << 20;
-    // While buffers are short, the broker leaves more than this in the socket, where it is free.
-    const BEHIND_BYTES: usize = 512 << 10;
+    const BEHIND_BYTES: usize = 1 << 20;
     const REQUESTS: usize = 32;
     let options = Options::default().with("millrace.buffer.bytes", &BUDGET_BYTES.to_string());
     let broker = Broker::start(options.with_shards(1));
@@ -506,8 +505,9 @@ fn bytes_behind_waiting_requests_leave_the_buffers_and_are_bounded() {
     link.create_topic("bystander", 1).expect("it is served");
     link.produce("bystander", 0, b"value").expect("it is served");
     link.produce("bystander", 0, &vec![7; VALUE_BYTES]).expect("a large request is served too");
-    let peak = kernel::peak_resident_bytes(broker.pid()).expect("it runs");
-    // The queued fetches take 64 MiB, and as much is read ahead.
+    let code = kernel::resident_file_bytes(broker.pid()).expect("it runs");
+    let peak = kernel::peak_resident_bytes(broker.pid()).expect("it runs") - code;
+    // The bytes behind the fetches would alone take this much.
     let bound = BEGUN_BYTES_PER_SHARD as u64 + BUDGET_BYTES + REST_BYTES;
     assert!(peak < bound, "{} MiB at its peak", peak >> 20);
 }

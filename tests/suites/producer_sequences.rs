@@ -230,7 +230,7 @@ fn a_first_batch_that_met_too_few_replicas_is_not_overtaken() {
     eventually("it refuses", || (send(numbered(-1, -1)) == Err(NotEnoughReplicas)).then_some(()));
     assert_eq!(send(numbered(producer, 0)), Err(NotEnoughReplicas));
     cluster.node(2).start();
-    cluster.append(TOPIC, &[("", "second")]);
+    eventually("it takes records", || produce(leader, TOPIC, ACKS_ALL, &numbered(-1, -1)).ok());
     assert_eq!(send(numbered(producer, 1)), Err(NotEnoughReplicas));
     eventually("the retry is stored", || send(numbered(producer, 0)).ok());
     assert_eq!(send(numbered(producer, 1)), Ok(()));

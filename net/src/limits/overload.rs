@@ -28,10 +28,10 @@ pub(crate) const STALL_GRACE_SHORT: Duration = Duration::from_secs(1);
 pub(crate) const BACKPRESSURE_POLL: Duration = Duration::from_millis(5);
 
 /// The partitions that one shard checks in that interval.
-pub(crate) const BACKPRESSURE_POLLS_PER_INTERVAL: usize = 64;
+pub(crate) const BACKPRESSURE_POLLS_PER_INTERVAL: usize = 16;
 
-/// If a partition takes no batch for this long, the batches that wait for it are refused.
-pub(crate) const HUNG_PARTITION_AFTER: Duration = Duration::from_secs(30);
+/// If a disk makes no progress for this long, the batches that wait for it are refused.
+pub(crate) const HUNG_DISK_AFTER: Duration = Duration::from_secs(30);
 
 /// The bytes of produced batches that one shard has at the compute pool, or one batch of any size.
 /// Further batches wait.

@@ -10,13 +10,24 @@ use crate::{
     types::TopicPartition,
 };
 
-struct RoomFor(TopicPartition);
+struct RoomFor(TopicPartition, u64);
 
 impl<E: Env> Request<E> for RoomFor {
     type Response = Room;
 
     fn serve(self, shard: Shard<E>) -> impl Future<Output = Room> + 'static {
-        std::future::ready(shard.inner.partitions.stalls().room(self.0))
+        std::future::ready(shard.inner.partitions.stalls().room(self.0, self.1))
+    }
+}
+
+struct DiskProgress(TopicPartition);
+
+impl<E: Env> Request<E> for DiskProgress {
+    type Response = Option<u64>;
+
+    fn serve(self, shard: Shard<E>) -> impl Future<Output = Option<u64>> + 'static {
+        let directory = shard.find(self.0).map(|partition| partition.directory());
+        std::future::ready(directory.map(|it| shard.inner.partitions.stalls().progress(it)))
     }
 }
 
@@ -36,12 +47,20 @@ impl<E: Env> Shard<E> {
         fits
     }
 
+    /// A number that changes for as long as the disk of `partition` makes progress. `None` if the
+    /// partition is not open.
+    pub async fn disk_progress(&self, partition: TopicPartition) -> Option<u64> {
+        self.ask(self.owner(partition), DiskProgress(partition)).await.flatten()
+    }
+
     /// Whether the owner of `partition` can take a batch of `bytes` now. If so, it is counted.
     pub async fn ask_for_credit(&self, partition: TopicPartition, bytes: usize) -> bool {
         let (stalls, owner) = (self.inner.partitions.stalls(), self.owner(partition));
         let counted = stalls.credit(owner).sent;
         // A shard that has ended refuses the batch itself.
-        let Some(room) = self.ask(owner, RoomFor(partition)).await else { return true };
+        let Some(room) = self.ask(owner, RoomFor(partition, bytes as u64)).await else {
+            return true;
+        };
         let mut credit = stalls.credit(owner);
         credit.limit = counted + room.unasked;
         // The size does not matter, or small batches would starve large ones.

@@ -9,7 +9,9 @@ impl<E: Env> Shard<E> {
         let stalls = self.inner.partitions.stalls();
         loop {
             stalls.wait().await;
-            self.env().sleep(limits::STALLED_RETRY).await;
+            // A failed retry looks for memory to evict, so many partitions retry less often.
+            let pauses = stalls.count().div_ceil(limits::STALLED_RETRIES_AT_A_TIME).max(1);
+            self.env().sleep(limits::STALLED_RETRY * u32::try_from(pauses).unwrap_or(1)).await;
             for (id, count) in stalls.oldest_first().zip(1_usize..) {
                 // A partition that stalls again adds itself to the next list.
                 stalls.remove(id);

@@ -401,6 +401,7 @@ impl<E: Env> Partition<E> {
         if has_records && self.has_follower_fetching {
             self.wake_feeds();
         }
+        self.table.stalls().note_advance(self.directory());
         if !self.table.stalls().has_others(self.id) {
             self.retry_stalled();
         }

@@ -11,7 +11,7 @@ use std::{
 
 use crate::{
     io::buf::{Chain, TailBuf},
-    limits::{DIRECT_ALIGNMENT_BYTES, STALLED_COPY_BYTES_MAX},
+    limits::{DIRECT_ALIGNMENT_BYTES, QUIET_LOG_UNWRITTEN_BYTES, STALLED_COPY_BYTES_MAX},
     shard::sync::signal::Signal,
     types::{ShardId, TopicPartition},
 };
@@ -27,6 +27,8 @@ pub(in crate::shard) struct Stalls {
     added: Signal,
     /// What this shard may send to each shard.
     credits: RefCell<Vec<Credit>>,
+    /// How often the offsets of a log have moved, by log directory.
+    advances: Vec<Cell<u64>>,
 }
 
 /// The bytes of batches that one shard has sent to another, and the sum at which it must ask.
@@ -45,18 +47,38 @@ pub(in crate::shard) struct Room {
 }
 
 impl Stalls {
-    pub(super) fn new(bound_bytes: usize, shards: usize) -> Self {
+    pub(super) fn new(bound_bytes: usize, shards: usize, directories: usize) -> Self {
+        let advances = vec![Cell::new(0); directories];
         let (memory, partitions, added, credits) = Default::default();
         let (bound_bytes, senders) = (bound_bytes as u64, shards as u64);
-        Self { memory, bound_bytes, senders, partitions, added, credits }
+        Self { memory, bound_bytes, senders, partitions, added, credits, advances }
+    }
+
+    pub(super) fn note_advance(&self, directory: usize) {
+        self.advances[directory].update(|count| count + 1);
+    }
+
+    /// A number that changes for as long as the logs in this directory make progress.
+    pub(in crate::shard) fn progress(&self, directory: usize) -> u64 {
+        self.advances[directory].get()
+    }
+
+    /// The number of partitions that must retry.
+    pub(in crate::shard) fn count(&self) -> usize {
+        self.partitions.borrow().len()
     }
 
     /// Partitions that are stalled already get half of the budget, so that they hold up no others.
-    pub(in crate::shard) fn room(&self, partition: TopicPartition) -> Room {
+    /// The last quarter is for the small batches of quiet producers.
+    pub(in crate::shard) fn room(&self, partition: TopicPartition, batch_bytes: u64) -> Room {
         let (bound, held) = (self.bound_bytes, self.memory.bytes() as u64);
         let is_stalled = self.partitions.borrow().contains_key(&partition);
-        let asked = if is_stalled { bound / 2 } else { bound / 4 * 3 }.saturating_sub(held);
-        Room { asked: asked / self.senders, unasked: self.unasked(held) }
+        let asked = match is_stalled {
+            true => bound / 2,
+            false if batch_bytes > QUIET_LOG_UNWRITTEN_BYTES => bound / 4 * 3,
+            false => bound,
+        };
+        Room { asked: asked.saturating_sub(held) / self.senders, unasked: self.unasked(held) }
     }
 
     fn unasked(&self, held_bytes: u64) -> u64 {

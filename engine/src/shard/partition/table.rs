@@ -41,7 +41,8 @@ pub(in crate::shard) struct Table<E: Env> {
 impl<E: Env> Table<E> {
     pub(in crate::shard) fn new(context: Rc<Context<E>>) -> Rc<Self> {
         let bound_bytes = context.pool().budget_bytes() / crate::limits::STALLED_SHARE;
-        let stalls = Stalls::new(bound_bytes, context.postbox().shards());
+        let stalls =
+            Stalls::new(bound_bytes, context.postbox().shards(), context.directories().len());
         let (open, is_closed, logs_in_change, watches, deleted_topics) = Default::default();
         Rc::new_cyclic(|table: &Weak<Self>| {
             let remote = RemoteShared::new(context.clone(), table.clone());

@@ -1,7 +1,7 @@
 //! The batches of a shard's connections that wait because a partition's disk is behind.
 //!
 //! The batches of one partition take turns, and only the first asks its owner for credit. Load
-//! alone refuses none of them. They give up only if the partition takes nothing for a long time.
+//! alone refuses none of them. They give up only if its disk makes no progress for a long time.
 
 use std::{
     cell::{Cell, RefCell},
@@ -17,7 +17,7 @@ use millrace_engine::{
 };
 
 use super::semaphore::Semaphore;
-use crate::limits::{BACKPRESSURE_POLL, BACKPRESSURE_POLLS_PER_INTERVAL, HUNG_PARTITION_AFTER};
+use crate::limits::{BACKPRESSURE_POLL, BACKPRESSURE_POLLS_PER_INTERVAL, HUNG_DISK_AFTER};
 
 /// The partitions for which batches wait, and those that hang.
 #[derive(Default)]
@@ -25,8 +25,27 @@ pub(crate) struct DiskQueues(RefCell<BTreeMap<TopicPartition, Rc<Queue>>>);
 
 struct Queue {
     turn: Semaphore,
-    /// How long batches have waited since the last one got credit.
+    /// How long batches have waited since the last sign of progress.
     stuck_for: Cell<Duration>,
+    disk_progress: Cell<Option<u64>>,
+}
+
+impl Queue {
+    fn new() -> Rc<Self> {
+        let (stuck_for, disk_progress) = Default::default();
+        Rc::new(Self { turn: Semaphore::new(1), stuck_for, disk_progress })
+    }
+
+    /// Whether the disk has made no progress during a whole period of waiting.
+    async fn is_hung(&self, shard: &Shard<RealEnv>, partition: TopicPartition) -> bool {
+        if self.stuck_for.get().is_zero() || self.stuck_for.get() >= HUNG_DISK_AFTER {
+            let progress = shard.disk_progress(partition).await;
+            if self.disk_progress.replace(progress) != progress {
+                self.stuck_for.take();
+            }
+        }
+        self.stuck_for.get() >= HUNG_DISK_AFTER
+    }
 }
 
 impl DiskQueues {
@@ -36,7 +55,7 @@ impl DiskQueues {
     }
 
     /// Waits until the owner of `partition` can take a batch of `bytes`. Returns `false` if the
-    /// partition hangs, the shard stops, or the batch is not wanted any more.
+    /// disk hangs, the shard stops, or the batch is not wanted any more.
     pub(in crate::handler) async fn wait(
         &self,
         shard: &Shard<RealEnv>,
@@ -44,8 +63,7 @@ impl DiskQueues {
         bytes: usize,
         is_wanted: &dyn Fn() -> bool,
     ) -> bool {
-        let empty = || Rc::new(Queue { turn: Semaphore::new(1), stuck_for: Cell::default() });
-        let queue = self.0.borrow_mut().entry(partition).or_insert_with(empty).clone();
+        let queue = self.0.borrow_mut().entry(partition).or_insert_with(Queue::new).clone();
         let _turn = queue.turn.acquire_fairly(1, bytes).await;
         while is_wanted() {
             if shard.has_credit(partition, bytes) || shard.ask_for_credit(partition, bytes).await {
@@ -55,7 +73,7 @@ impl DiskQueues {
                 }
                 return true;
             }
-            if queue.stuck_for.get() >= HUNG_PARTITION_AFTER || shard.is_stopping() {
+            if queue.is_hung(shard, partition).await || shard.is_stopping() {
                 break;
             }
             let pause = self.poll_interval();
