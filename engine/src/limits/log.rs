@@ -76,6 +76,12 @@ pub(crate) const REMOVALS_KEPT: usize = 100_000;
 /// The least time between two updates of a single node's partition list, in milliseconds.
 pub(crate) const PARTITION_LIST_PAUSE_MS: u64 = 200;
 
+/// The names of a partition directory with more files than this are parsed on the compute pool.
+pub(crate) const NAMES_PARSED_IN_PLACE: usize = 2048;
+
+/// Sealed segments that recovery adds to a log before it lets other tasks run.
+pub(crate) const RECOVERED_SEGMENTS_PER_TURN: usize = 1024;
+
 /// Segments that the replay of a journal writes concurrently.
 pub const JOURNAL_REPLAYS_AT_ONCE: usize = 64;
 

@@ -38,10 +38,12 @@ pub(crate) fn file_name(base: Offset, suffix: &str) -> String {
 /// The base offset in a file name with this suffix; `None` for any other name, and for an offset
 /// that no log reaches.
 pub(crate) fn parse_name(name: &str, suffix: &str) -> Option<Offset> {
-    let (digits, rest) = name.split_once('.')?;
-    let plain = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
-    let offset = digits.parse::<i64>().ok().filter(|base| SEGMENT_BASES.contains(base));
-    offset.filter(|_| plain && rest == suffix).map(Offset)
+    // Recovery tries each suffix on each name, so the cheap comparisons come first.
+    let (digits, rest) = name.split_at_checked(20)?;
+    if rest.strip_prefix('.') != Some(suffix) || !digits.bytes().all(|it| it.is_ascii_digit()) {
+        return None;
+    }
+    digits.parse::<i64>().ok().filter(|base| SEGMENT_BASES.contains(base)).map(Offset)
 }
 
 /// Whether a file of this name is part of a cleaning that did not come to its swap, or of another

@@ -18,7 +18,7 @@ use crate::{
             point_record::RecoveryPoint,
             scan::{self, DenseFrom, Scanner},
         },
-        recovery::inventory::Names,
+        recovery::inventory,
         state::{PathGuard, Shared},
         write::{checkpoint, close, seal},
     },
@@ -78,7 +78,7 @@ pub(crate) async fn close_and_truncate<E: Env>(
 
 async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset, tail: Tail) -> io::Result<()> {
     let (disk, dir) = (shared.disk(), &shared.dir);
-    let names = Names::of(disk.list(dir).await?);
+    let names = inventory::sort_out(&shared.env, disk.list(dir).await?).await;
     let (kept, behind) = names.logs.split_at(names.logs.partition_point(|base| *base <= to));
     let base = *kept.last().ok_or(io::ErrorKind::NotFound)?;
     let file = disk.open(&dir.join(file_name(base, LOG_SUFFIX)), OpenMode::WriteExisting).await?;

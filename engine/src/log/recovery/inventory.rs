@@ -7,8 +7,8 @@ use std::{collections::BTreeSet, io, path::Path};
 
 use super::swap;
 use crate::{
-    io::{Disk, DiskFile},
-    limits::{DIRECT_ALIGNMENT_BYTES, SMALL_FILE_CAP_BYTES},
+    io::{Disk, DiskFile, Env},
+    limits::{DIRECT_ALIGNMENT_BYTES, NAMES_PARSED_IN_PLACE, SMALL_FILE_CAP_BYTES},
     log::{
         format::{
             cleaner_offset,
@@ -175,15 +175,23 @@ pub(crate) struct Inventory {
 }
 
 /// The names in `dir`, once each swap of segments that was decided is done.
-pub(crate) async fn settle<D: Disk>(disk: &D, dir: &Path) -> io::Result<Names> {
-    let names = Names::of(disk.list(dir).await?);
+pub(crate) async fn settle<E: Env, D: Disk>(env: &E, disk: &D, dir: &Path) -> io::Result<Names> {
+    let names = sort_out(env, disk.list(dir).await?).await;
     if names.swaps.is_empty() {
         return Ok(names);
     }
     for base in names.swaps {
         swap::redo(disk, dir, base).await?;
     }
-    Ok(Names::of(disk.list(dir).await?))
+    Ok(sort_out(env, disk.list(dir).await?).await)
+}
+
+/// As [`Names::of`], but off the shard for a large directory.
+pub(crate) async fn sort_out<E: Env>(env: &E, entries: Vec<String>) -> Names {
+    if entries.len() <= NAMES_PARSED_IN_PLACE {
+        return Names::of(entries);
+    }
+    env.run_long(move || Names::of(entries)).await
 }
 
 /// Takes stock of `dir`, whose names these are.

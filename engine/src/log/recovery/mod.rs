@@ -29,7 +29,7 @@ use std::{collections::VecDeque, io, path::Path, rc::Rc};
 use crate::{
     error::{Error, Kind},
     io::{Disk, DiskFile, Env, OpenMode, buf::Pool, sticky::StickyDisk},
-    limits::DIRECT_ALIGNMENT_BYTES,
+    limits::{DIRECT_ALIGNMENT_BYTES, RECOVERED_SEGMENTS_PER_TURN},
     log::{
         format::{
             durable_end,
@@ -147,7 +147,7 @@ impl CleanEnd {
 impl<E: Env> Recovery<'_, E> {
     /// The state of the log in the directory, which exists.
     async fn run(&mut self) -> io::Result<State<E>> {
-        let names = inventory::settle(self.disk, self.dir).await?;
+        let names = inventory::settle(self.volume.env(), self.disk, self.dir).await?;
         let mut inventory = inventory::take(self.disk, self.dir, names).await?;
         let durable = known_durable_end(&inventory);
         let stale_contents: Vec<_> =
@@ -166,6 +166,7 @@ impl<E: Env> Recovery<'_, E> {
         durable: Offset,
     ) -> io::Result<VecDeque<Segment<FileOf<E>>>> {
         let mut segments: VecDeque<Segment<FileOf<E>>> = VecDeque::new();
+        segments.reserve_exact(inventory.segments.len());
         let mut left = std::mem::take(&mut inventory.segments).into_iter().peekable();
         while let Some(found) = left.next() {
             let end = segments.back().map(|segment| segment.end);
@@ -194,6 +195,10 @@ impl<E: Env> Recovery<'_, E> {
             }
             if self.broken {
                 break;
+            }
+            // A sealed segment needs no I/O here.
+            if segments.len().is_multiple_of(RECOVERED_SEGMENTS_PER_TURN) {
+                self.volume.env().yield_now().await;
             }
         }
         Ok(segments)
@@ -385,6 +390,13 @@ impl<E: Env> Recovery<'_, E> {
         Ok(state)
     }
 
+    /// Lets other tasks run between two passes over a long list of segments.
+    async fn yield_if_many(&self, segments: usize) {
+        if segments > RECOVERED_SEGMENTS_PER_TURN {
+            self.volume.env().yield_now().await;
+        }
+    }
+
     /// Removes the segments without a batch that Kafka's compaction leaves, but for the last one.
     async fn remove_empty(&self, segments: &mut VecDeque<Segment<FileOf<E>>>) -> io::Result<()> {
         let last = segments.back().map(|last| last.base);
@@ -403,6 +415,7 @@ impl<E: Env> Recovery<'_, E> {
         inventory: &Inventory,
         segments: &VecDeque<Segment<FileOf<E>>>,
     ) -> io::Result<()> {
+        self.yield_if_many(segments.len()).await;
         let names = &inventory.names;
         for name in names.deleted.iter().chain(&names.unfinished) {
             // Not there is one whose name is not of ours.
@@ -411,6 +424,7 @@ impl<E: Env> Recovery<'_, E> {
         for base in names.orphans() {
             files::remove_segment_files(self.disk, self.dir, base).await?;
         }
+        self.yield_if_many(segments.len()).await;
         let ends = segments.iter().filter_map(|segment| segment.seal().map(|record| record.end));
         let borders = segments.iter().map(|segment| segment.base).chain(ends).collect();
         let committed = inventory.checkpoint.high_watermark;
@@ -428,6 +442,7 @@ impl<E: Env> Recovery<'_, E> {
         inventory: &Inventory,
         segments: &VecDeque<Segment<FileOf<E>>>,
     ) -> io::Result<()> {
+        self.yield_if_many(segments.len()).await;
         let waiting = segments.iter().rev().skip(1).filter(|segment| !segment.is_sealed());
         let waiting = waiting.map(|segment| segment.base).collect();
         let guards = inventory.names.guards.difference(&waiting);
