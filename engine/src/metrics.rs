@@ -3,7 +3,7 @@
 
 use std::{path::Path, sync::Arc};
 
-pub use crate::io::meter::{Counter, Distribution, Histogram};
+pub use crate::io::meter::{Counter, Distribution, Histogram, turns::LongTurns};
 use crate::{
     io::{
         self,

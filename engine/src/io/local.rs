@@ -12,6 +12,7 @@ use std::{
 
 use super::{
     buf::Pool,
+    meter::turns::LongTurns,
     net::Acceptors,
     port::Port,
     ring::Ring,
@@ -42,6 +43,7 @@ pub(super) struct Local {
     pub(super) stopping: Cell<bool>,
     /// Runnable tasks, where the executor is our own.
     pub(super) queues: Queues,
+    pub(super) long_turns: Arc<LongTurns>,
 }
 
 impl Local {
@@ -59,6 +61,7 @@ impl Local {
             queued_tasks: Cell::new(0),
             stopping: Cell::new(false),
             queues: Queues::default(),
+            long_turns: Arc::default(),
         })
     }
 

@@ -5,6 +5,7 @@
 //! so they grow while the shard hears nothing.
 
 mod histogram;
+pub(crate) mod turns;
 
 use std::{
     cell::{Cell, RefCell},

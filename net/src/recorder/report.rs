@@ -12,7 +12,7 @@ use std::{
 
 use millrace_engine::{
     io::{Clock, Space, Spawn, race, runtime::RealEnv},
-    metrics::DiskMetrics,
+    metrics::{DiskMetrics, LongTurns},
     shard::{Activity, LogSample, MirrorSample, Shard, TierActivity, TierSample},
     types::{SetAsideUsage, TopicId},
 };
@@ -79,6 +79,7 @@ pub(crate) struct ShardFeed {
     pub(crate) shard: u16,
     pub(crate) counters: Arc<ShardCounters>,
     pub(crate) disks: Vec<DiskMetrics>,
+    pub(crate) turns: Arc<LongTurns>,
     /// The `/proc` directory of the shard's thread.
     pub(crate) thread: Option<PathBuf>,
     pub(crate) reports: Receiver<Report>,
@@ -96,7 +97,8 @@ pub(super) fn start(
     shard.env().spawn_background(report_logs(shard.clone(), sender.clone()));
     shard.env().spawn(report_ticks(shard.clone(), recorder, sender));
     let thread = std::fs::read_link("/proc/thread-self").ok().map(|it| Path::new("/proc").join(it));
-    ShardFeed { shard: shard.id().0, counters, disks: shard.disk_metrics(), thread, reports }
+    let (disks, turns) = (shard.disk_metrics(), shard.env().long_turns());
+    ShardFeed { shard: shard.id().0, counters, disks, turns, thread, reports }
 }
 
 /// Waits for so many report intervals. Returns `false` if the shard stops first.

@@ -20,7 +20,7 @@ use std::{
 
 use super::Op;
 use crate::{
-    io::{buf::Prefault, local::Local, sys},
+    io::{buf::Prefault, local::Local, meter::turns::TurnTimer, sys},
     limits::RECEIVE_RETRY,
 };
 
@@ -34,6 +34,7 @@ pub(in crate::io) struct Driver {
     local: Rc<Local>,
     spin: Spin,
     prefault: Prefault,
+    turns: TurnTimer,
     retry: Option<Op>,
     /// The read of the eventfd; in flight whenever the driver blocks in io_uring, unless it is
     /// stopping.
@@ -49,10 +50,12 @@ impl Driver {
         let limit_ns = if local.ring.is_io_uring() { spin_ns } else { 0 };
         let spin = Spin { limit_ns, credits: 0 };
         let prefault = Prefault::new(local.pool.clone());
+        let turns = TurnTimer::new(local.long_turns.clone(), sys::thread_cpu_ns());
         Self {
             local,
             spin,
             prefault,
+            turns,
             retry: None,
             eventfd: None,
             stopping: false,
@@ -63,6 +66,7 @@ impl Driver {
     /// One round of submitting and completing; whether anything happened. `idle` says that no task
     /// is runnable: then submissions may wait for the call that blocks.
     pub(in crate::io) fn work(&mut self, idle: bool) -> bool {
+        self.turns.end_turn(sys::monotonic_ns(), sys::thread_cpu_ns);
         let ring = &self.local.ring;
         ring.enter_if_due(idle).expect("a ring in use can be entered");
         let reaped = ring.reap();

@@ -5,6 +5,7 @@ use std::{
     fmt,
     future::{Future, poll_fn},
     rc::Rc,
+    sync::Arc,
     task::Poll,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -15,7 +16,9 @@ use super::{
     queues::Class,
     tasks::{self, BoxedTask},
 };
-use crate::io::{Clock, Entropy, Env, Spawn, file::RealDisk, local::Local, sys};
+use crate::io::{
+    Clock, Entropy, Env, Spawn, file::RealDisk, local::Local, meter::turns::LongTurns, sys,
+};
 
 const RANDOM_BYTES: usize = 256;
 
@@ -48,6 +51,12 @@ impl RealEnv {
     pub(super) fn new(local: Rc<Local>, borrowed: Option<Borrowed>) -> Self {
         let random = RefCell::new(Random { bytes: [0; RANDOM_BYTES], used: RANDOM_BYTES });
         Self { world: Rc::new(World { local, borrowed, random }) }
+    }
+
+    /// The turns in which this shard kept its connections and disks waiting.
+    #[must_use]
+    pub fn long_turns(&self) -> Arc<LongTurns> {
+        self.world.local.long_turns.clone()
     }
 
     /// Starts `task`, which runs to its end or to the shard's.

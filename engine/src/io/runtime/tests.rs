@@ -53,6 +53,18 @@ fn sleeps_last_as_long_as_asked() {
 }
 
 #[test]
+fn a_task_that_does_not_yield_is_recorded_as_a_long_turn() {
+    on_one_shard(|shard| async move {
+        // On glommio, the task that measures the turns starts after this one.
+        shard.env.sleep(Duration::from_millis(1)).await;
+        let end_ns = sys::thread_cpu_ns() + 20_000_000;
+        while sys::thread_cpu_ns() < end_ns {}
+        shard.env.sleep(Duration::from_millis(1)).await;
+        assert!(shard.env.long_turns().longest_seconds() >= 0.02);
+    });
+}
+
+#[test]
 fn a_dropped_sleep_leaves_no_operation_behind() {
     on_one_shard(|shard| async move {
         let mut long = Box::pin(shard.env.sleep(Duration::from_secs(3600)));

@@ -138,6 +138,12 @@ pub(super) fn shards(page: &mut Page, collector: &Collector) {
     let series = by_shard(collector, |shard| shard.silence(Instant::now()).as_secs_f64());
     let help = "Time since the shard last reported, which it does every second.";
     page.each("millrace_shard_report_age_seconds", help, series);
+    let series = by_shard(collector, |shard| shard.feed.turns.longest_seconds());
+    let help = "Most CPU time that the shard has spent without polling for I/O.";
+    page.each("millrace_shard_longest_turn_seconds", help, series);
+    let turns = Distribution::of(collector.shards().iter().map(|it| it.feed.turns.durations()));
+    let help = "CPU time of the turns over 2.5 ms, in which a shard did not poll for I/O.";
+    page.histograms("millrace_shard_long_turn_seconds", help, [(Labels::new(), turns)]);
 }
 
 pub(super) fn cache(page: &mut Page, collector: &Collector) {
