@@ -5,7 +5,7 @@
 
 use std::{
     ffi::CString,
-    fs,
+    fs, io,
     os::unix::ffi::OsStringExt,
     path::{Path, PathBuf},
     sync::atomic::{AtomicUsize, Ordering},
@@ -36,6 +36,14 @@ impl Cgroup {
         Self::create("memory", ["memory.limit_in_bytes", "memory.max"], bytes)
     }
 
+    /// As [`Cgroup::with_cpu_quota`], but its processes together compete for the CPUs like this
+    /// many threads.
+    #[must_use]
+    pub fn with_cpu_weight(threads: u64) -> Option<Self> {
+        let is_v2 = Path::new("/sys/fs/cgroup/cgroup.controllers").exists();
+        Self::create("cpu", ["cpu.shares", "cpu.weight"], threads * if is_v2 { 100 } else { 1024 })
+    }
+
     fn create(controller: &str, files: [&str; 2], limit: u64) -> Option<Self> {
         static CREATED: AtomicUsize = AtomicUsize::new(0);
         if !may_mount() {
@@ -60,6 +68,27 @@ impl Cgroup {
 
     fn inner(&self) -> PathBuf {
         self.path.join("inner")
+    }
+
+    /// Keeps its processes from evading a memory limit by swapping.
+    pub fn forbid_swap(&self) -> io::Result<()> {
+        let files = [self.inner().join("memory.swappiness"), self.path.join("memory.swap.max")];
+        files.iter().filter(|it| it.exists()).try_for_each(|it| fs::write(it, "0"))
+    }
+
+    /// The most memory that it has used, with the page cache. `None` if the kernel does not say.
+    #[must_use]
+    pub fn peak_bytes(&self) -> Option<u64> {
+        let read = |name| fs::read_to_string(self.path.join(name)).ok()?.trim().parse().ok();
+        ["memory.max_usage_in_bytes", "memory.peak"].into_iter().find_map(read)
+    }
+
+    /// How many of its processes the kernel has killed for lack of memory.
+    #[must_use]
+    pub fn oom_kills(&self) -> u64 {
+        let files = [self.inner().join("memory.oom_control"), self.path.join("memory.events")];
+        let text = files.iter().find_map(|it| fs::read_to_string(it).ok()).unwrap_or_default();
+        text.lines().find_map(|it| it.strip_prefix("oom_kill ")?.parse().ok()).unwrap_or(0)
     }
 
     /// A confinement that starts a process in the inner cgroup.
