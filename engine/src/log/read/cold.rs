@@ -126,6 +126,7 @@ async fn read_segment<E: Env>(
                 cache.add_read(shared.key, from, &chain);
             }
             if let Some((file, read_position)) = walk.read_position()
+                && read.may_continue
                 && !cache.is_some_and(|cache| cache.holds(shared.key, read_position.next))
             {
                 prefetch::follow(shared, file, read_position, read.max_bytes, is_sequential);

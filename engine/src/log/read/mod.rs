@@ -40,6 +40,8 @@ pub struct ColdRead {
     up_to: Offset,
     is_strict: bool,
     enough: Offset,
+    /// Whether the reader is likely to go on, so that reading ahead pays.
+    may_continue: bool,
 }
 
 impl ColdRead {
@@ -55,6 +57,11 @@ impl ColdRead {
     /// Lets the read end once it has the records before offset `enough`.
     pub(crate) fn enough_at(self, enough: Offset) -> Self {
         Self { enough, ..self }
+    }
+
+    /// Reads nothing ahead, for a search that ends after a few reads.
+    fn without_read_ahead(self) -> Self {
+        Self { may_continue: false, ..self }
     }
 
     /// The offset before which the read ends.
@@ -100,6 +107,7 @@ pub(crate) fn read_tail<E: Env>(
                 up_to,
                 is_strict: false,
                 enough: Offset(i64::MAX),
+                may_continue: true,
             })
         } else {
             Read::Empty

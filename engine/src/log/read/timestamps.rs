@@ -135,11 +135,13 @@ async fn search<E: Env>(
         }
         let chain = match read(shared, from, TIMESTAMP_READ_BYTES, up_to) {
             Read::Ready(chain) => chain,
-            Read::Cold(cold) => match cold::read_or_retry(shared, cold).await {
-                // Retention went by: what it left is still to be asked.
-                Err(_) if log_start_of(shared) > from => continue,
-                read => read?,
-            },
+            Read::Cold(cold) => {
+                match cold::read_or_retry(shared, cold.without_read_ahead()).await {
+                    // Retention went by: what it left is still to be asked.
+                    Err(_) if log_start_of(shared) > from => continue,
+                    read => read?,
+                }
+            }
             Read::Empty | Read::OutOfRange => return truncated(shared, from).map_or(Ok(None), Err),
         };
         if chain.is_empty() {

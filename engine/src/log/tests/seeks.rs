@@ -92,6 +92,7 @@ fn seeks_and_searches_by_time_are_exact_and_take_few_reads() {
         assert_eq!(found, (0..).zip(&timestamps).find(|(_, ms)| **ms >= n).map(|(at, _)| at));
         world.sim.settle();
         assert!(world.sim.disk().reads() - before <= 20, "time {n}");
+        assert_eq!(world.volume.read_ahead().held_bytes(), 0, "nothing is read ahead");
     }
 }
 
