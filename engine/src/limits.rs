@@ -365,6 +365,9 @@ const _: () = assert!(UNWRITTEN_PER_LOG_BYTES * 4 <= BUFFER_BUDGET_PER_SHARD_BYT
 /// its log.
 pub const GROUP_LOAD_PIECE_BYTES: usize = READ_CHUNK_BYTES;
 
+/// What each record adds to the bytes of one turn of such a load. A tiny one can create a group.
+pub(crate) const GROUP_LOAD_RECORD_BYTES: usize = 128;
+
 /// Pause of such a reading where there is nothing to read now, in milliseconds.
 pub const GROUP_LOAD_PAUSE_MS: u64 = 20;
 

@@ -6,7 +6,10 @@
 //! The first state of a topic comes with an empty one for each of its other partitions. So a
 //! partition without any state has been added to the topic since, and starts at offset 0.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+};
 
 use super::{
     EpochCheck, EpochStarts, History, Opened, Opening, Snapshot, StateError,
@@ -212,8 +215,15 @@ impl States {
         is_gone: impl Fn(TopicId) -> bool,
         records: &mut Vec<Record>,
     ) -> BTreeSet<TopicId> {
-        let all = self.by_partition.keys().copied();
-        let gone: Vec<_> = all.filter(|id| is_gone(id.topic)).collect();
+        let mut gone: Vec<TopicPartition> = Vec::new();
+        let mut after = Bound::<TopicPartition>::Unbounded;
+        while let Some((&first, _)) = self.by_partition.range((after, Bound::Unbounded)).next() {
+            let last = TopicPartition { topic: first.topic, partition: PartitionIndex(i32::MAX) };
+            if is_gone(first.topic) {
+                gone.extend(self.by_partition.range(first..=last).map(|(id, _)| *id));
+            }
+            after = Bound::Excluded(last);
+        }
         gone.iter().for_each(|id| self.write(*id, None, records));
         gone.iter().map(|id| id.topic).collect()
     }

@@ -12,7 +12,7 @@ use crate::{
     io::{Env, buf::Chain},
     limits::{
         DECOMPRESSED_BATCH_CAP_BYTES, GROUP_LOAD_PAUSE_MS, GROUP_LOAD_PIECE_BYTES,
-        QUICK_RECORDS_BYTES,
+        GROUP_LOAD_RECORD_BYTES, QUICK_RECORDS_BYTES,
     },
     log::{Log, Read},
     shard::Shard,
@@ -117,7 +117,7 @@ pub(in crate::shard) async fn replay<E: Env>(
         for record in Records::new(&header, &bytes) {
             let record = record.map_err(|error| damage(&header, &error))?;
             state.replay(&header, &record).map_err(|error| damage(&header, &error))?;
-            turn_bytes += record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
+            turn_bytes += record.size_bytes + GROUP_LOAD_RECORD_BYTES;
             if turn_bytes > QUICK_RECORDS_BYTES {
                 turn_bytes = 0;
                 env.yield_now().await;
