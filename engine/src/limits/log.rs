@@ -268,6 +268,15 @@ pub const READ_AHEAD_IDLE_MS: u64 = 2_000;
 /// A cold read loads at least this much, because a smaller request is no cheaper for the disk.
 pub(crate) const SMALL_READ_BYTES: usize = 16 << 10;
 
+/// The batches after which a cold read ends, because it verifies all of them in one turn.
+pub(crate) const BATCHES_PER_COLD_READ: usize = 8_192;
+
+/// A larger producer snapshot or recovery point is decoded on the compute pool.
+pub(crate) const SNAPSHOT_DECODED_IN_PLACE_BYTES: usize = 128 << 10;
+
+/// The bytes of a small file that a shard copies in one turn, before another thread writes them.
+pub(crate) const FILE_BYTES_COPIED_PER_TURN: usize = 1 << 20;
+
 /// Recently written batches leave one part in so many of the record cache to batches from disk.
 pub(crate) const CACHE_READ_SHARE: usize = 8;
 

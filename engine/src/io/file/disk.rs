@@ -8,6 +8,7 @@
 use std::{
     fmt,
     fs::{self, File, OpenOptions},
+    future::poll_fn,
     io::{self, Read, Write},
     os::{
         fd::{AsFd, OwnedFd},
@@ -16,6 +17,7 @@ use std::{
     path::{Path, PathBuf},
     rc::Rc,
     sync::Arc,
+    task::Poll,
 };
 
 use super::{
@@ -204,7 +206,7 @@ impl Disk for RealDisk {
     }
 
     async fn write_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let (path, bytes) = (path.to_owned(), bytes.to_owned());
+        let (path, bytes) = (path.to_owned(), copy_in_turns(bytes).await);
         self.blocking(move || replace_file(&path, &bytes, 0o666)).await
     }
 
@@ -212,6 +214,22 @@ impl Disk for RealDisk {
         let (path, bytes) = (path.to_owned(), bytes.to_owned());
         self.blocking(move || replace_file(&path, &bytes, PRIVATE_MODE)).await
     }
+}
+
+/// Lets other tasks run between the pieces, because a producer snapshot can have 50 MB.
+async fn copy_in_turns(bytes: &[u8]) -> Vec<u8> {
+    let mut pieces = bytes.chunks(crate::limits::FILE_BYTES_COPIED_PER_TURN);
+    let mut copy = Vec::with_capacity(bytes.len());
+    poll_fn(|context| {
+        copy.extend_from_slice(pieces.next().unwrap_or_default());
+        if copy.len() == bytes.len() {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+    copy
 }
 
 /// See [`Disk::list`]; blocks.

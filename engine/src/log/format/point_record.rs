@@ -14,7 +14,10 @@ use super::{
     snapshot,
 };
 use crate::{
-    fields::Fields, io::Disk, limits::SMALL_FILE_CAP_BYTES, log::producers::Producers,
+    fields::Fields,
+    io::{Disk, Spawn},
+    limits::SMALL_FILE_CAP_BYTES,
+    log::producers::Producers,
     types::Offset,
 };
 
@@ -31,6 +34,7 @@ pub(crate) struct RecoveryPoint {
 impl RecoveryPoint {
     /// The point of the segment at `base`, if it is intact and within the `length` of that file.
     pub(crate) async fn read(
+        shard: &impl Spawn,
         disk: &impl Disk,
         dir: &Path,
         base: Offset,
@@ -39,7 +43,8 @@ impl RecoveryPoint {
         let path = dir.join(file_name(base, RECOVERY_POINT_SUFFIX));
         let bytes = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
         let fits = |point: &Self| point.record.base == base && point.record.size <= length;
-        Ok(bytes.and_then(|bytes| Self::decode(&bytes)).filter(fits))
+        let Some(bytes) = bytes else { return Ok(None) };
+        Ok(snapshot::decode_on(shard, bytes, Self::decode).await.filter(fits))
     }
 
     /// The bytes of its file.

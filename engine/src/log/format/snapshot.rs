@@ -9,7 +9,11 @@ use smallvec::SmallVec;
 use super::frame::Format;
 use crate::{
     fields::Fields,
-    limits::{OFFSETS, PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG, STORED_SEQUENCES_MAX},
+    io::Spawn,
+    limits::{
+        OFFSETS, PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG, SNAPSHOT_DECODED_IN_PLACE_BYTES,
+        STORED_SEQUENCES_MAX,
+    },
     log::producers::{
         Producer, ProducerBatch, Producers,
         aborted::{Aborted, AbortedIndex},
@@ -73,6 +77,18 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Producers, Offset)> {
         producers.transactions_mut().restore_aborted(aborted(&mut fields, end)?);
     }
     fields.rest().is_empty().then_some((producers, end))
+}
+
+/// Decodes a file that holds a snapshot. A large one goes to the compute pool.
+pub(crate) async fn decode_on<T: Send + 'static>(
+    shard: &impl Spawn,
+    bytes: Vec<u8>,
+    decode: fn(&[u8]) -> T,
+) -> T {
+    if bytes.len() <= SNAPSHOT_DECODED_IN_PLACE_BYTES {
+        return decode(&bytes);
+    }
+    shard.run_long(move || decode(&bytes)).await
 }
 
 fn aborted(fields: &mut Fields<'_>, end: Offset) -> Option<AbortedIndex> {

@@ -105,7 +105,8 @@ impl Stats {
 }
 
 async fn take_stock(disk: &impl Disk, dir: &Path) -> io::Result<Inventory> {
-    inventory::take(disk, dir, Names::of(disk.list(dir).await?)).await
+    let decode = async |bytes: Vec<u8>| super::format::snapshot::decode(&bytes);
+    inventory::take(disk, dir, Names::of(disk.list(dir).await?), decode).await
 }
 
 /// Has another `look` where a file that it had seen was gone.

@@ -123,7 +123,7 @@ async fn last_border<E: Env>(
 ) -> io::Result<(u64, Offset)> {
     assert!(base <= to, "the segment holds that offset");
     let length = file.length().await?;
-    let point = RecoveryPoint::read(shared.disk(), &shared.dir, base, length).await?;
+    let point = RecoveryPoint::read(&shared.env, shared.disk(), &shared.dir, base, length).await?;
     let known = point.map(|point| (point.record.size, point.record.end));
     let (position, end) = known.filter(|(_, end)| *end <= to).unwrap_or((0, base));
     let mut scanner = Scanner::new(file.clone(), length, base, DenseFrom(to)).behind(position, end);

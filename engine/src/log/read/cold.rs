@@ -52,7 +52,8 @@ pub(crate) async fn read_cold<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead) ->
     if let Some(batches) = read_cached(shared, read) {
         return Ok(batches);
     }
-    if Extent::new(read, shared.state.borrow().last_seen).is_refused() {
+    let ahead = shared.volume.read_ahead().peek(shared, read.from);
+    if Extent::new(read, ahead.or(shared.state.borrow().last_seen)).is_refused() {
         return Ok(Chain::new());
     }
     let chain = match read_segment(shared, read, shared.volume.record_cache()).await {

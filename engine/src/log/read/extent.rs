@@ -6,7 +6,7 @@
 
 use super::ColdRead;
 use crate::{
-    limits::{DIRECT_ALIGNMENT_BYTES, SMALL_READ_BYTES},
+    limits::{BATCHES_PER_COLD_READ, DIRECT_ALIGNMENT_BYTES, SMALL_READ_BYTES},
     log::state::SeenBatch,
     types::Offset,
 };
@@ -15,6 +15,7 @@ use crate::{
 pub(super) struct Extent {
     read: ColdRead,
     taken_bytes: usize,
+    batches_left: usize,
     /// The first offset that is still wanted.
     next: Offset,
     last: Option<SeenBatch>,
@@ -23,7 +24,7 @@ pub(super) struct Extent {
 impl Extent {
     /// `last` is the batch at which an earlier read of the log has stopped.
     pub(super) fn new(read: ColdRead, last: Option<SeenBatch>) -> Self {
-        Self { read, taken_bytes: 0, next: read.from, last }
+        Self { read, taken_bytes: 0, batches_left: BATCHES_PER_COLD_READ, next: read.from, last }
     }
 
     pub(super) fn last(&self) -> Option<SeenBatch> {
@@ -33,9 +34,10 @@ impl Extent {
     /// Takes the next batch, which ends before offset `end`. Returns `false` if it does not fit.
     pub(super) fn take(&mut self, bytes: usize, end: Offset) -> bool {
         self.last = Some(SeenBatch { from: self.next, end, bytes });
-        let fits = bytes <= self.room() || self.takes_any_size();
+        let fits = (bytes <= self.room() && self.batches_left > 0) || self.takes_any_size();
         if fits {
             (self.taken_bytes, self.next) = (self.taken_bytes + bytes, end);
+            self.batches_left -= 1;
         }
         fits
     }
@@ -71,7 +73,7 @@ impl Extent {
         };
         let batches =
             count(self.next, self.read.enough).div_ceil(count(last.from, last.end).max(1));
-        fitting.min(batches.saturating_mul(last.bytes))
+        fitting.min(batches.min(self.batches_left).saturating_mul(last.bytes))
     }
 
     fn room(&self) -> usize {

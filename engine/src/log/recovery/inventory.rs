@@ -22,7 +22,6 @@ use crate::{
             },
             scan::{DenseFrom, Scanner},
             seal_record::{FileChecksum, SealRecord},
-            snapshot,
             stale_contents::StaleContents,
         },
         producers::Producers,
@@ -195,7 +194,12 @@ pub(crate) async fn sort_out<E: Env>(env: &E, entries: Vec<String>) -> Names {
 }
 
 /// Takes stock of `dir`, whose names these are.
-pub(crate) async fn take<D: Disk>(disk: &D, dir: &Path, names: Names) -> io::Result<Inventory> {
+pub(crate) async fn take<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    names: Names,
+    decode_snapshot: impl AsyncFn(Vec<u8>) -> Option<(Producers, Offset)>,
+) -> io::Result<Inventory> {
     let found = read_checkpoint(disk, dir, &names).await?;
     let checkpoint = match found {
         CheckpointFile::Good(record) => record,
@@ -210,7 +214,7 @@ pub(crate) async fn take<D: Disk>(disk: &D, dir: &Path, names: Names) -> io::Res
         segments.push(find_segment(disk, dir, &names, *base).await?);
     }
     let (producers, replay_from) =
-        read_producers(disk, dir, &names, &segments, checkpoint.log_start).await?;
+        read_producers(disk, dir, &names, &segments, checkpoint.log_start, decode_snapshot).await?;
     let is_ours = names.is_ours(found);
     // Where the record is lost, whatever can be read is to be read.
     let is_dense = is_ours && !record_lost;
@@ -289,6 +293,7 @@ async fn read_producers<D: Disk>(
     names: &Names,
     segments: &[FoundSegment],
     log_start: Offset,
+    decode_snapshot: impl AsyncFn(Vec<u8>) -> Option<(Producers, Offset)>,
 ) -> io::Result<(Producers, Offset)> {
     let ends = segments.iter().filter_map(|found| found.seal.map(|record| record.end));
     let mut boundaries: BTreeSet<Offset> =
@@ -300,7 +305,8 @@ async fn read_producers<D: Disk>(
     for offset in names.snapshots.iter().rev().filter(|offset| boundaries.contains(offset)) {
         let path = dir.join(file_name(*offset, PRODUCERS_SUFFIX));
         let bytes = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
-        if let Some((producers, end)) = bytes.and_then(|bytes| snapshot::decode(&bytes))
+        if let Some(bytes) = bytes
+            && let Some((producers, end)) = decode_snapshot(bytes).await
             && end == *offset
         {
             return Ok((producers, end));

@@ -42,6 +42,7 @@ use crate::{
             point_record::RecoveryPoint,
             scan::Scanner,
             seal_record::load_indexes,
+            snapshot,
             stale_contents::{StaleContents, is_zero},
         },
         settings::Settings,
@@ -148,7 +149,9 @@ impl<E: Env> Recovery<'_, E> {
     /// The state of the log in the directory, which exists.
     async fn run(&mut self) -> io::Result<State<E>> {
         let names = inventory::settle(self.volume.env(), self.disk, self.dir).await?;
-        let mut inventory = inventory::take(self.disk, self.dir, names).await?;
+        let env = self.volume.env();
+        let decode = |bytes| snapshot::decode_on(env, bytes, snapshot::decode);
+        let mut inventory = inventory::take(self.disk, self.dir, names, decode).await?;
         let durable = known_durable_end(&inventory);
         let stale_contents: Vec<_> =
             inventory.segments.iter().map(|it| (it.base, it.stale)).collect();
@@ -250,7 +253,7 @@ impl<E: Env> Recovery<'_, E> {
         if !inventory.names.points.contains(&found.base) {
             return Ok(None);
         }
-        RecoveryPoint::read(self.disk, self.dir, found.base, found.length).await
+        RecoveryPoint::read(self.volume.env(), self.disk, self.dir, found.base, found.length).await
     }
 
     /// A segment up to its recovery point, or empty; the inventory has the producers of that place.

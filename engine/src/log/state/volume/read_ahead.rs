@@ -13,6 +13,7 @@ use std::{
 };
 
 use crate::{
+    batch::Header,
     io::{
         Env,
         buf::{Chain, Pool, Slice},
@@ -24,7 +25,7 @@ use crate::{
     log::{
         event::Event,
         format::in_memory,
-        state::{FileOf, Shared, segment::Segment},
+        state::{FileOf, SeenBatch, Shared, segment::Segment},
     },
     types::Offset,
 };
@@ -134,6 +135,15 @@ impl<E: Env> ReadAhead<E> {
         let stream = self.arrived.wait_for(|| self.remove_settled(id)).await?;
         let Stream { base, generation, position, ahead, .. } = stream;
         Some(Prefetched { base, generation, position, bytes: ahead })
+    }
+
+    /// The batch at `from`, if its header was read ahead. The stream stays.
+    pub(crate) fn peek(&self, shared: &Shared<E>, from: Offset) -> Option<SeenBatch> {
+        let streams = self.streams.borrow();
+        let mut own = streams.iter().filter(|stream| stream.next == from && stream.is_of(shared));
+        let header = own.find_map(|stream| Header::from_chain(&stream.ahead, 0));
+        let header = header.filter(Header::is_plausible)?;
+        Some(SeenBatch { from, end: header.next_offset(), bytes: header.size_bytes() })
     }
 
     /// Adds a stream where a read of at most `max_bytes` ended. Returns its id.
