@@ -182,6 +182,22 @@ fn stalled_requests_give_way_and_declared_sizes_hold_nothing() {
     eventually("it is logged", || broker.log().contains("it has stalled").then_some(()));
 }
 
+#[test]
+#[ignore = "needs a quiet host: the queue must move within 5 s"]
+fn consumers_take_turns_if_their_waiting_fetches_exceed_the_memory() {
+    let Some(cgroup) = Cgroup::with_memory_limit(256 << 20) else { return };
+    let options = Options { confinement: cgroup.confinement(), ..Options::default() };
+    let (broker, metric) = start(options.with_shards(1));
+    connect(broker.address()).create_topic("wide", 240).expect("created");
+    let mut fetch = Writer::default();
+    fetch.i32(-1).i32(8_000).i32(1).i32(1 << 20).u8(0).i32(1).string("wide").i32(240);
+    (0..240).for_each(|partition| _ = fetch.i32(partition).i64(0).i32(1 << 20));
+    let mut links: Vec<_> = (0..500).map(|_| connect(broker.address())).collect();
+    links.iter_mut().for_each(|it| _ = it.send(ApiKey::Fetch, 4, &fetch.bytes).expect("sent"));
+    links.iter_mut().for_each(|it| _ = it.receive().expect("it stays open"));
+    assert_eq!(metric(CLOSED), 0.0);
+}
+
 fn set_quota(broker: &Broker, bytes_per_second: u32) {
     let quota = format!("producer_byte_rate={bytes_per_second}");
     done(broker, &["configs", "alter", "--client-defaults", "--add-config", &quota], "");

@@ -16,22 +16,26 @@ use crate::{
     limits,
 };
 
-/// Requests wait only for others of their class.
+/// Requests wait only for others of their class, so slow senders of large requests hold up no
+/// smaller ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Class {
+    SmallProduce,
     Produce,
     HugeProduce,
     Other,
 }
 
 impl Class {
-    pub(super) const ALL: [Self; 3] = [Self::Produce, Self::HugeProduce, Self::Other];
+    pub(super) const ALL: [Self; 4] =
+        [Self::SmallProduce, Self::Produce, Self::HugeProduce, Self::Other];
 
     /// `None` for a request that needs no reservation.
     pub(super) fn of(kind: Kind, bytes: usize) -> Option<Self> {
         match kind {
             _ if bytes <= limits::UNRESERVED_REQUEST_BYTES => None,
             Kind::Produce if bytes > limits::HUGE_REQUEST_BYTES => Some(Self::HugeProduce),
+            Kind::Produce if bytes <= limits::SMALL_PRODUCE_BYTES => Some(Self::SmallProduce),
             Kind::Produce => Some(Self::Produce),
             Kind::Fetch | Kind::Member | Kind::Plain => Some(Self::Other),
         }
@@ -55,7 +59,7 @@ impl Reservation {
 pub(super) struct RequestBudget {
     bytes: usize,
     /// In the order of [`Class::ALL`].
-    queues: [Semaphore; 3],
+    queues: [Semaphore; 4],
     overloaded_since: Cell<Option<Duration>>,
     /// When stalled connections were last closed.
     last_stall: Cell<Option<Duration>>,
@@ -64,7 +68,7 @@ pub(super) struct RequestBudget {
 impl RequestBudget {
     pub(super) fn new(scale: MemoryScale) -> Self {
         let bytes = scale.apply(limits::BEGUN_BYTES_PER_SHARD);
-        let queues = [bytes / 2, bytes / 4, bytes / 8].map(Semaphore::new);
+        let queues = [bytes / 8, bytes / 2, bytes / 4, bytes / 8].map(Semaphore::new);
         Self { bytes, queues, overloaded_since: Cell::new(None), last_stall: Cell::new(None) }
     }
 

@@ -191,6 +191,11 @@ impl Shared {
 }
 
 impl Connections {
+    /// Whether queued requests hold so much that further ones should not stay long.
+    pub(super) fn is_queue_crowded(&self) -> bool {
+        self.queued_bytes.get() > self.memory_scale.apply(limits::QUEUED_BYTES_PER_SHARD) / 2
+    }
+
     /// Whether queued requests hold so much that further ones should wait.
     pub(super) fn is_queue_short(&self) -> bool {
         self.queued_bytes.get() > self.memory_scale.apply(limits::QUEUED_BYTES_PER_SHARD) / 4 * 3

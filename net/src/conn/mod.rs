@@ -415,9 +415,11 @@ async fn start(shared: &Shared, frame: Chain) -> Option<(handler::Kind, Queued)>
         handler::Kind::Fetch | handler::Kind::Member | handler::Kind::Plain => {
             let copy = moved_out(broker.shard.pool(), frame);
             let bytes = copy.pinned_bytes().max(frame_bytes * row.memory_factor);
-            if frame_bytes > limits::UNRESERVED_REQUEST_BYTES {
+            let is_large = bytes > limits::UNRESERVED_REQUEST_BYTES;
+            if is_large {
                 Box::pin(shared.wait_for_queue(bytes)).await;
             }
+            peer.is_crowding.set(is_large && shared.connections.is_queue_crowded());
             (bytes, Work::Run(copy))
         }
     };

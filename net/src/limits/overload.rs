@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
-/// The memory of one shard for requests that are being received or have not reached their
-/// partitions. Half of it is used without a reservation, and Produce requests reserve the rest.
+/// The measure of one shard's memory for requests that have not reached their partitions. Their
+/// reservations add up to this, and half as much is read without one.
 pub const BEGUN_BYTES_PER_SHARD: usize = 128 << 20;
 
 /// A request up to this size needs no reservation, so heartbeats and most fetches never wait.
 pub(crate) const UNRESERVED_REQUEST_BYTES: usize = 4 << 10;
 
-/// Larger Produce requests wait in a queue of their own, so that a slow one holds up no others.
+/// Produce requests up to this size wait in a queue of their own.
+pub(crate) const SMALL_PRODUCE_BYTES: usize = 128 << 10;
+
+/// So do those above this size.
 pub(crate) const HUGE_REQUEST_BYTES: usize = 4 << 20;
 
 /// The most that one read takes from a socket that is not read ahead.
@@ -26,6 +29,9 @@ pub(crate) const STALL_GRACE_SHORT: Duration = Duration::from_secs(1);
 
 /// The interval at which a request that waits for a disk or for the queue checks if it may go on.
 pub(crate) const BACKPRESSURE_POLL: Duration = Duration::from_millis(5);
+
+/// The longest wait of a large fetch while queued requests use over half of their memory.
+pub(crate) const CROWDED_FETCH_WAIT_MS: i32 = 500;
 
 /// The partitions that one shard checks in that interval.
 pub(crate) const BACKPRESSURE_POLLS_PER_INTERVAL: usize = 16;

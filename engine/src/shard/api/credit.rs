@@ -16,7 +16,8 @@ impl<E: Env> Request<E> for RoomFor {
     type Response = Room;
 
     fn serve(self, shard: Shard<E>) -> impl Future<Output = Room> + 'static {
-        std::future::ready(shard.inner.partitions.stalls().room(self.0, self.1))
+        let directory = shard.find(self.0).map(|partition| partition.directory());
+        std::future::ready(shard.inner.partitions.stalls().room(self.0, directory, self.1))
     }
 }
 

@@ -343,7 +343,7 @@ impl<E: Env> Partition<E> {
             return self.refuse(wanted, Failure::Full);
         }
         wanted.batch.payload = stalled::compact(wanted.batch.payload);
-        let reserved = stalls.memory().reserve(&wanted.batch.payload);
+        let reserved = stalls.memory().reserve(self.directory(), &wanted.batch.payload);
         let mut stalled = self.stalled.borrow_mut();
         stalled.push_back((wanted, reserved));
         stalls.retry_later(self.id, &stalled[0].1);

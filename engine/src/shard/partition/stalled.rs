@@ -49,7 +49,8 @@ pub(in crate::shard) struct Room {
 impl Stalls {
     pub(super) fn new(bound_bytes: usize, shards: usize, directories: usize) -> Self {
         let advances = vec![Cell::new(0); directories];
-        let (memory, partitions, added, credits) = Default::default();
+        let memory = StalledMemory::new(directories);
+        let (partitions, added, credits) = Default::default();
         let (bound_bytes, senders) = (bound_bytes as u64, shards as u64);
         Self { memory, bound_bytes, senders, partitions, added, credits, advances }
     }
@@ -69,8 +70,14 @@ impl Stalls {
     }
 
     /// Partitions that are stalled already get half of the budget, so that they hold up no others.
-    /// The last quarter is for the small batches of quiet producers.
-    pub(in crate::shard) fn room(&self, partition: TopicPartition, batch_bytes: u64) -> Room {
+    /// The last quarter is for the small batches of quiet producers. Each `directory` can also
+    /// use an eighth, whatever waits for a hung disk beside it.
+    pub(in crate::shard) fn room(
+        &self,
+        partition: TopicPartition,
+        directory: Option<usize>,
+        batch_bytes: u64,
+    ) -> Room {
         let (bound, held) = (self.bound_bytes, self.memory.bytes() as u64);
         let is_stalled = self.partitions.borrow().contains_key(&partition);
         let asked = match is_stalled {
@@ -78,7 +85,9 @@ impl Stalls {
             false if batch_bytes > QUIET_LOG_UNWRITTEN_BYTES => bound / 4 * 3,
             false => bound,
         };
-        Room { asked: asked.saturating_sub(held) / self.senders, unasked: self.unasked(held) }
+        let own = directory.map_or(0, |it| self.memory.sums[it].get() as u64);
+        let asked = asked.saturating_sub(held).max((bound / 8).saturating_sub(own));
+        Room { asked: asked / self.senders, unasked: self.unasked(held) }
     }
 
     fn unasked(&self, held_bytes: u64) -> u64 {
@@ -128,9 +137,9 @@ impl Stalls {
 }
 
 /// What those batches hold together.
-#[derive(Default)]
 pub(in crate::shard) struct StalledMemory {
-    sum_bytes: Rc<Cell<usize>>,
+    /// The bytes of each log directory.
+    sums: Vec<Rc<Cell<usize>>>,
     last_number: Cell<u64>,
 }
 
@@ -143,17 +152,22 @@ pub(in crate::shard) struct Reserved {
 }
 
 impl StalledMemory {
+    fn new(directories: usize) -> Self {
+        Self { sums: (0..directories).map(|_| Rc::default()).collect(), last_number: Cell::new(0) }
+    }
+
     /// Counts the memory that `payload` keeps from other uses, and a little for what goes with it.
-    pub(in crate::shard) fn reserve(&self, payload: &Chain) -> Reserved {
+    pub(in crate::shard) fn reserve(&self, directory: usize, payload: &Chain) -> Reserved {
         let bytes = payload.pinned_bytes() + BESIDE_BYTES;
-        self.sum_bytes.update(|sum| sum + bytes);
+        let sum_bytes = self.sums[directory].clone();
+        sum_bytes.update(|sum| sum + bytes);
         self.last_number.update(|last| last + 1);
-        Reserved { sum_bytes: self.sum_bytes.clone(), bytes, number: self.last_number.get() }
+        Reserved { sum_bytes, bytes, number: self.last_number.get() }
     }
 
     /// Bytes held now.
     pub(in crate::shard) fn bytes(&self) -> usize {
-        self.sum_bytes.get()
+        self.sums.iter().map(|sum| sum.get()).sum()
     }
 }
 

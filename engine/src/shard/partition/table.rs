@@ -78,7 +78,10 @@ impl<E: Env> Table<E> {
 
     /// Remembers that a batch was not stored, so that no later one of its producer overtakes it.
     pub(in crate::shard) fn note_refused(&self, id: TopicPartition, header: &Header) {
-        self.refused.note(id, header, self.moment(id));
+        // A second copy of a stored batch may never be retried.
+        if !self.find(id).is_some_and(|it| header.is_plausible() && it.log().is_duplicate(header)) {
+            self.refused.note(id, header, self.moment(id));
+        }
     }
 
     /// See [`RefusedBatches::forget`].

@@ -226,7 +226,8 @@ impl<E: Env> Partition<E> {
     fn wait_for_coordinator(&self, mut wanted: Wanted, claim: Claim) {
         let producer = producer_of(&wanted.batch.header);
         wanted.batch.payload = stalled::compact(wanted.batch.payload);
-        let reserved = self.table.stalls().memory().reserve(&wanted.batch.payload);
+        let reserved =
+            self.table.stalls().memory().reserve(self.directory(), &wanted.batch.payload);
         let is_first = self.with_producer(producer.id, |entry| {
             entry.waiting.push_back((wanted, reserved));
             entry.waiting.len() == 1

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use millrace_engine::{io::Clock, shard::signal::Signal};
 
 use super::{Broker, Peer, permission::Permission, quota_charge::QuotaCharge};
-use crate::limits::{AUTHORIZED_FETCH_WAIT_MAX_MS, SESSION_END_MARGIN_MS};
+use crate::limits::{AUTHORIZED_FETCH_WAIT_MAX_MS, CROWDED_FETCH_WAIT_MS, SESSION_END_MARGIN_MS};
 use crate::wire::{ApiHeader, Cursor, DecodeError, InvalidRequest};
 
 /// A request whose header is parsed and whose body is not.
@@ -23,10 +23,15 @@ pub struct Call<'a> {
 }
 
 impl Call<'_> {
-    /// How long a fetch may wait before its ACLs must be checked again or its SASL session ends.
+    /// How long a fetch may wait before others need its memory, its ACLs must be checked again,
+    /// or its SASL session ends.
     pub(in crate::handler) fn longest_wait_ms(&self) -> i32 {
         let has_acls = self.broker.config.security.authorizer.is_some();
-        let longest_ms = if has_acls { AUTHORIZED_FETCH_WAIT_MAX_MS } else { i32::MAX };
+        let longest_ms = match self.peer.is_crowding.get() {
+            true => CROWDED_FETCH_WAIT_MS,
+            false if has_acls => AUTHORIZED_FETCH_WAIT_MAX_MS,
+            false => i32::MAX,
+        };
         let session_ms = self.peer.login.expiry_ns().map(|expiry_ns| {
             let end_ms = self.broker.shard.env().monotonic_ns() / 1_000_000 + SESSION_END_MARGIN_MS;
             i32::try_from((expiry_ns / 1_000_000).saturating_sub(end_ms)).unwrap_or(i32::MAX)

@@ -111,6 +111,8 @@ pub struct Peer {
     pub address: IpAddr,
     /// Whether the client is throttled for exceeding a quota.
     pub throttle: Throttle,
+    /// Whether other connections need the memory of its latest request soon.
+    pub(crate) is_crowding: Cell<bool>,
     /// Whether it has asked for topics to be deleted; clones share it.
     pub(in crate::handler) has_deleted_topics: Rc<Cell<bool>>,
     /// The partitions whose last batch it has to retry; clones share them.
@@ -134,6 +136,7 @@ impl Peer {
             telemetry: Rc::default(),
             address,
             throttle: Throttle::default(),
+            is_crowding: Cell::new(false),
             has_deleted_topics: Rc::default(),
             retried_batches: Rc::default(),
             unrouted_batches: Rc::default(),

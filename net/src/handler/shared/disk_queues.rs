@@ -21,7 +21,11 @@ use crate::limits::{BACKPRESSURE_POLL, BACKPRESSURE_POLLS_PER_INTERVAL, HUNG_DIS
 
 /// The partitions for which batches wait, and those that hang.
 #[derive(Default)]
-pub(crate) struct DiskQueues(RefCell<BTreeMap<TopicPartition, Rc<Queue>>>);
+pub(crate) struct DiskQueues {
+    queues: RefCell<BTreeMap<TopicPartition, Rc<Queue>>>,
+    /// The number of them that wait for their next check.
+    polling: Cell<usize>,
+}
 
 struct Queue {
     turn: Semaphore,
@@ -51,7 +55,7 @@ impl Queue {
 impl DiskQueues {
     /// Whether a batch for `partition` would overtake others.
     pub(in crate::handler) fn has_queue(&self, partition: TopicPartition) -> bool {
-        self.0.borrow().contains_key(&partition)
+        self.queues.borrow().contains_key(&partition)
     }
 
     /// Waits until the owner of `partition` can take a batch of `bytes`. Returns `false` if the
@@ -63,29 +67,35 @@ impl DiskQueues {
         bytes: usize,
         is_wanted: &dyn Fn() -> bool,
     ) -> bool {
-        let queue = self.0.borrow_mut().entry(partition).or_insert_with(Queue::new).clone();
+        let queue = self.queues.borrow_mut().entry(partition).or_insert_with(Queue::new).clone();
         let _turn = queue.turn.acquire_fairly(1, bytes).await;
+        let mut is_taken = false;
         while is_wanted() {
-            if shard.has_credit(partition, bytes) || shard.ask_for_credit(partition, bytes).await {
+            is_taken =
+                shard.has_credit(partition, bytes) || shard.ask_for_credit(partition, bytes).await;
+            if is_taken || shard.is_stopping() {
                 queue.stuck_for.take();
-                if !queue.turn.has_waiters() {
-                    self.0.borrow_mut().remove(&partition);
-                }
-                return true;
-            }
-            if queue.is_hung(shard, partition).await || shard.is_stopping() {
                 break;
             }
+            if queue.is_hung(shard, partition).await {
+                // The queue stays, so that further batches hold no memory for as long again.
+                return false;
+            }
+            self.polling.update(|count| count + 1);
             let pause = self.poll_interval();
             shard.env().sleep(pause).await;
+            self.polling.update(|count| count - 1);
             queue.stuck_for.update(|time| time + pause);
         }
-        false
+        if !queue.turn.has_waiters() {
+            self.queues.borrow_mut().remove(&partition);
+        }
+        is_taken
     }
 
     /// It grows with the number of queues, so that waiting costs little CPU.
     fn poll_interval(&self) -> Duration {
-        let intervals = self.0.borrow().len().div_ceil(BACKPRESSURE_POLLS_PER_INTERVAL);
+        let intervals = self.polling.get().div_ceil(BACKPRESSURE_POLLS_PER_INTERVAL);
         BACKPRESSURE_POLL * u32::from(u8::try_from(intervals).unwrap_or(u8::MAX))
     }
 }
