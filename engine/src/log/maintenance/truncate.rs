@@ -14,7 +14,7 @@ use crate::{
     log::{
         format::{
             files::{self, ignore_missing},
-            names::{LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX, file_name},
+            names::{LOG_SUFFIX, PRODUCERS_SUFFIX, RECOVERY_POINT_SUFFIX, SEAL_SUFFIX, file_name},
             point_record::RecoveryPoint,
             scan::{self, DenseFrom, Scanner},
         },
@@ -82,7 +82,12 @@ async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset, tail: Tail) 
     let (kept, behind) = names.logs.split_at(names.logs.partition_point(|base| *base <= to));
     let base = *kept.last().ok_or(io::ErrorKind::NotFound)?;
     let file = disk.open(&dir.join(file_name(base, LOG_SUFFIX)), OpenMode::WriteExisting).await?;
-    let (size, end) = last_border(shared, &file, base, to).await?;
+    let length = file.length().await?;
+    let point = RecoveryPoint::read(&shared.env, disk, dir, base, length).await?;
+    let point = point.map(|it| (it.record.size, it.record.end)).filter(|(_, end)| *end <= to);
+    let (position, known_end) = point.unwrap_or((0, base));
+    let scanner = Scanner::new(file.clone(), length, base, DenseFrom(to));
+    let (size, end) = last_border(scanner.behind(position, known_end), to).await?;
     assert!(end <= to, "nothing from there on stays");
     let aside = (tail == Tail::SetAside).then(|| KeptTail::new(disk, dir, shared.env.next_u64()));
     if let Some(aside) = &aside {
@@ -102,7 +107,9 @@ async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset, tail: Tail) 
     }
     let snapshots = names.snapshots.iter().filter(|offset| **offset > end);
     let snapshots = snapshots.map(|offset| file_name(*offset, PRODUCERS_SUFFIX));
-    for name in snapshots.chain([file_name(base, SEAL_SUFFIX)]) {
+    let points = names.points.range(base..).filter(|of| **of > base || point.is_none());
+    let points = points.map(|base| file_name(*base, RECOVERY_POINT_SUFFIX));
+    for name in snapshots.chain(points).chain([file_name(base, SEAL_SUFFIX)]) {
         ignore_missing(disk.remove_file(&dir.join(name)).await)?;
     }
     disk.sync_dir(dir).await?;
@@ -113,20 +120,11 @@ async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset, tail: Tail) 
 }
 
 /// File position and offset behind the last batch of a segment that ends at or before `to`.
-///
-/// The scan begins at the recovery point, unless the truncation removes batches before that.
-async fn last_border<E: Env>(
-    shared: &Shared<E>,
-    file: &impl DiskFile,
-    base: Offset,
+async fn last_border<F: DiskFile>(
+    mut scanner: Scanner<F>,
     to: Offset,
 ) -> io::Result<(u64, Offset)> {
-    assert!(base <= to, "the segment holds that offset");
-    let length = file.length().await?;
-    let point = RecoveryPoint::read(&shared.env, shared.disk(), &shared.dir, base, length).await?;
-    let known = point.map(|point| (point.record.size, point.record.end));
-    let (position, end) = known.filter(|(_, end)| *end <= to).unwrap_or((0, base));
-    let mut scanner = Scanner::new(file.clone(), length, base, DenseFrom(to)).behind(position, end);
+    assert!(scanner.end() <= to, "the scan begins before that offset");
     loop {
         let border = (scanner.position(), scanner.end());
         let header = scanner.next().await?.ok_or_else(|| scan::no_batch(to, border.0))?;

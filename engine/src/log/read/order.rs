@@ -59,9 +59,9 @@ impl Order {
         self.named = self.named.or_else(|| self.named_from(0));
     }
 
-    /// Begins at file position `position` instead, where a batch begins with the offset looked for.
-    pub(crate) fn begin_at(&mut self, position: u64) {
-        self.expected = Some(self.from);
+    /// Begins at file position `position` instead, where the batches before `offset` end.
+    pub(crate) fn begin_at(&mut self, offset: Offset, position: u64) {
+        self.expected = Some(offset);
         self.named = self.named_from(position);
     }
 

@@ -67,25 +67,30 @@ pub(super) async fn source<E: Env>(
             let cached = segment.cached_indexes().cloned();
             order.compare_with(cached.unwrap_or_else(|| Rc::new(segment.indexes().clone())));
         }
-        if let Some(position) = known {
-            order.begin_at(position);
-        }
-        let position = known.or(start.map(|batch| batch.position)).unwrap_or(0);
+        let position = match known {
+            Some((first, position)) => {
+                order.begin_at(first, position);
+                position
+            }
+            None => start.map_or(0, |batch| batch.position),
+        };
         return Ok(Some(Source { file, base, generation, size, position, order }));
     }
 }
 
-/// The file position of the first batch from `offset` on, if that takes no index.
+/// The offset and the file position from which a walk finds `offset`, if that takes no index.
 fn known_position<E: Env>(
     state: &State<E>,
     segment: &Segment<FileOf<E>>,
     offset: Offset,
     ahead: Option<&Prefetched>,
-) -> Option<u64> {
+) -> Option<(Offset, u64)> {
     let ahead = ahead.filter(|it| (it.base, it.generation) == (segment.base, segment.generation));
     // A segment that may have gaps loads its index once, to check the offsets of its batches.
     let first = (offset == segment.base && offset >= state.dense_from).then_some(0);
-    ahead.map(|it| it.position).or(first).or_else(|| state.recent_reads.position(segment, offset))
+    let recent = &state.recent_reads;
+    let exact = ahead.map(|it| it.position).or(first).or_else(|| recent.position(segment, offset));
+    exact.map(|position| (offset, position)).or_else(|| recent.start_before(segment, offset))
 }
 
 /// Loads the indexes of a sealed segment, or rebuilds them if they are corrupt. They then are in

@@ -7,7 +7,10 @@
 use std::ops::Range;
 
 use super::segment::Segment;
-use crate::{limits::RECENT_READS, types::Offset};
+use crate::{
+    limits::{INDEX_SPACING_MAX_BYTES, RECENT_READS},
+    types::Offset,
+};
 
 /// The verified batches that one read returned.
 pub(crate) struct RecentRead {
@@ -17,6 +20,14 @@ pub(crate) struct RecentRead {
     pub(crate) offsets: Range<Offset>,
     /// Their file positions.
     pub(crate) positions: Range<u64>,
+}
+
+impl RecentRead {
+    /// Whether `offset` is in this read, and skipping to it costs no more than a seek.
+    fn leads_to(&self, offset: Offset) -> bool {
+        let is_short = self.positions.end - self.positions.start <= INDEX_SPACING_MAX_BYTES;
+        is_short && self.offsets.start < offset && offset < self.offsets.end
+    }
 }
 
 /// The last read of each reader, oldest first.
@@ -33,10 +44,23 @@ impl RecentReads {
         })
     }
 
+    /// The first offset and file position of a short read that went beyond `offset`. A share
+    /// consumer takes only a part of each read, and continues inside it.
+    pub(crate) fn start_before<F>(
+        &self,
+        segment: &Segment<F>,
+        offset: Offset,
+    ) -> Option<(Offset, u64)> {
+        let mut reads = self.0.iter().filter(|it| it.segment == (segment.base, segment.generation));
+        reads.rfind(|it| it.leads_to(offset)).map(|it| (it.offsets.start, it.positions.start))
+    }
+
     /// Adds `read` in place of the one that it continues, so that a fast reader does not evict the
     /// slow ones. A repeated read gets a second entry, because it may be another reader's.
     pub(crate) fn add(&mut self, read: RecentRead) {
-        let continued = self.0.iter().position(|it| it.offsets.end == read.offsets.start);
+        let start = read.offsets.start;
+        let continued = self.0.iter().position(|it| it.offsets.end == start);
+        let continued = continued.or_else(|| self.0.iter().position(|it| it.leads_to(start)));
         let mut repeated = (0..self.0.len()).filter(|at| self.0[*at].offsets == read.offsets);
         let oldest = (self.0.len() >= RECENT_READS).then_some(0);
         if let Some(replaced) = continued.or_else(|| repeated.nth(1)).or(oldest) {

@@ -140,6 +140,7 @@ impl World {
 
     /// As [`World::read_all`] for a log without gaps, but backwards, which takes the indexes.
     fn read_by_seeks(&self, log: &Log<FakeEnv>) -> Vec<u8> {
+        log.shared.state.borrow_mut().recent_reads = Default::default();
         let (mut batches, mut next) = (Vec::new(), end(log));
         while next > log.offsets().log_start() {
             let batch = self.read(log, Offset(next.0 - 1), 1);

@@ -114,6 +114,9 @@ fn slow_readers_keep_their_positions_beside_a_fast_one() {
         }
     }
     assert_eq!(base_of(&world.read(&log, Offset(9), 1)), 9, "a read may be repeated");
+    for from in 1_400..1_450 {
+        assert_eq!(base_of(&world.read(&log, Offset(from), 20_000)), from, "or be used in part");
+    }
 }
 
 #[test]
