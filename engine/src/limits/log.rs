@@ -332,9 +332,6 @@ pub const RECOVERY_POINT_BYTES: u64 = 64 << 20;
 /// The same for a log that is quiet, or whose point is [`RECOVERY_POINT_MS`] old.
 pub const RECOVERY_POINT_MIN_BYTES: u64 = 1 << 20;
 
-/// A recovery point of more bytes than this is decoded on the compute pool.
-pub(crate) const POINT_DECODED_IN_PLACE_BYTES: usize = 256 << 10;
-
 /// Kafka's default of `log.flush.offset.checkpoint.interval.ms`.
 pub const RECOVERY_POINT_MS: i64 = 60_000;
 
