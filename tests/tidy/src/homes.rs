@@ -37,6 +37,7 @@ const HOMES: &[(&str, &[&str])] = &[
     (
         "futures_util",
         &[
+            "engine/src/log/compaction/",
             "engine/src/shard/delivery/session.rs",
             "engine/src/shard/transactions/markers.rs",
             "net/src/handler/shared/fan_out.rs",

@@ -107,6 +107,7 @@ impl<E: Env> Output<E> {
     pub(super) async fn finish(mut self) -> Result<CleanedSegment<FileOf<E>>, Halt> {
         assert!(self.segment.size > 0, "the last batch of a group stays");
         self.flush_buffer().await.map_err(Halt::of_write)?;
+        assert!(self.at == self.segment.size, "every batch has been written");
         self.file.set_length(self.segment.size).await.map_err(Halt::of_write)?;
         self.file.sync().await.map_err(Halt::of_write)?;
         let Self { shared, file, segment, .. } = self;

@@ -59,6 +59,7 @@ impl<'a, E: Env> Source<'a, E> {
                 None => self.read_chunk().await?,
             };
             self.at += chunk.len() as u64;
+            assert!(self.at <= self.input.size, "a read ends within the segment");
             self.rest.extend_from_slice(&chunk);
             (whole, end) = self.whole_batches()?;
         }
@@ -68,12 +69,14 @@ impl<'a, E: Env> Source<'a, E> {
         }
         self.end = end;
         let behind = self.rest.split_off(whole);
+        assert!(behind.len() <= CLEAN_PIECE_BYTES, "a piece ends in the last chunk");
         let piece = std::mem::replace(&mut self.rest, behind);
         Ok((!piece.is_empty()).then_some(piece))
     }
 
     /// Awaits `work`, and reads the next chunk meanwhile.
     pub(super) async fn read_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        assert!(self.ahead.is_none(), "one chunk is read ahead per piece");
         let has_more = self.at < self.input.size;
         let read = async { if has_more { Some(self.read_chunk().await) } else { None } };
         let (chunk, done) = join(read, work).await;
