@@ -87,14 +87,7 @@ async fn read_segment<E: Env>(
     let is_sequential = ahead.is_some();
     loop {
         let Some(source) = source(shared, from, ahead.as_ref()).await? else {
-            if let Some(error) =
-                shared.failure().filter(|_| shared.state.borrow().status.is_deleted())
-            {
-                return Err(error);
-            }
-            let text =
-                format!("{}: offset {from} has been deleted from the log", shared.dir.display());
-            return Err(Error::new(Kind::Invalid, text));
+            return Err(deleted_error(shared, from));
         };
         let (base, generation) = (source.base, source.generation);
         let mut walk = Walk::new(source, from, &shared.pool, ahead.take());
@@ -140,6 +133,15 @@ async fn read_segment<E: Env>(
             _ => return Ok(chain),
         }
     }
+}
+
+/// The error for an offset whose segment or whole log has been deleted.
+fn deleted_error<E: Env>(shared: &Shared<E>, from: Offset) -> Error {
+    let of_log = shared.failure().filter(|_| shared.state.borrow().status.is_deleted());
+    of_log.unwrap_or_else(|| {
+        let text = format!("{}: offset {from} has been deleted from the log", shared.dir.display());
+        Error::new(Kind::Invalid, text)
+    })
 }
 
 pub(crate) fn read_error<E: Env>(shared: &Rc<Shared<E>>, base: Offset, error: &io::Error) -> Error {

@@ -61,6 +61,7 @@ impl Order {
 
     /// Begins at file position `position` instead, where the batches before `offset` end.
     pub(crate) fn begin_at(&mut self, offset: Offset, position: u64) {
+        assert!(offset <= self.from, "a walk does not begin after the offset that it looks for");
         self.expected = Some(offset);
         self.named = self.named_from(position);
     }

@@ -58,6 +58,7 @@ impl RecentReads {
     /// Adds `read` in place of the one that it continues, so that a fast reader does not evict the
     /// slow ones. A repeated read gets a second entry, because it may be another reader's.
     pub(crate) fn add(&mut self, read: RecentRead) {
+        assert!(!read.positions.is_empty(), "a read has returned a batch");
         let start = read.offsets.start;
         let continued = self.0.iter().position(|it| it.offsets.end == start);
         let continued = continued.or_else(|| self.0.iter().position(|it| it.leads_to(start)));
@@ -67,5 +68,6 @@ impl RecentReads {
             self.0.remove(replaced);
         }
         self.0.push(read);
+        assert!(self.0.len() <= RECENT_READS, "the remembered reads are bounded");
     }
 }
