@@ -13,7 +13,7 @@ use crate::{
     io::{Env, buf::Chain},
     limits::{
         OVERDRAFT_BATCH_SHARE, OVERDRAFT_TAIL_SHARE, QUIET_LOG_UNWRITTEN_BYTES, TAIL_BUDGET_SHARE,
-        TAIL_CHUNK_MAX_BYTES, UNWRITTEN_PER_LOG_BYTES,
+        TAIL_CHUNK_MAX_BYTES, TINY_BATCH_BYTES, UNWRITTEN_PER_LOG_BYTES,
     },
     log::{
         producers::SequenceCheck,
@@ -186,7 +186,7 @@ pub(super) fn reserve<E: Env>(
     if waiting > 0 && waiting + size as u64 > UNWRITTEN_PER_LOG_BYTES as u64 {
         return Err(AppendError::Busy);
     }
-    if must_leave_buffers(shared, waiting + size as u64) {
+    if size > TINY_BATCH_BYTES && must_leave_buffers(shared, waiting + size as u64) {
         return Err(AppendError::Busy);
     }
     let roll = is_roll_due(state, header, now_ms);
