@@ -74,6 +74,7 @@ impl AbortedIndex {
 
     /// Adds a transaction whose marker follows all others.
     pub(super) fn push(&mut self, entry: Aborted) {
+        assert!(entry.first_offset < entry.marker_offset, "a marker follows its transaction");
         let (chunks, first_offset) =
             (Arc::make_mut(self.0.get_or_insert_default()), entry.first_offset);
         match chunks.last_mut().filter(|last| last.entries.len() < ABORTED_CHUNK_ENTRIES) {
@@ -97,6 +98,7 @@ impl AbortedIndex {
         let mut kept = self.chunks_from(offset).to_vec();
         if let Some(first) = kept.first_mut() {
             first.entries = Arc::new(first.entries[first.count_before(offset)..].to_vec());
+            assert!(!first.entries.is_empty(), "a search relies on each chunk's last entry");
         }
         self.0 = (!kept.is_empty()).then(|| Arc::new(kept));
     }

@@ -35,6 +35,7 @@ fn bucket_of(id: ProducerId, buckets: usize) -> usize {
 
 /// The bucket from which the one at this index is split off.
 fn parent_of(at: usize) -> usize {
+    assert!(at > 0, "the first bucket is never merged into another");
     at - (1 << at.ilog2())
 }
 
