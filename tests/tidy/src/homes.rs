@@ -128,6 +128,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/suites/fetch_watches/counters.rs",
             "tests/suites/monitoring/",
             "tests/suites/larger_hosts/counts.rs",
+            "tests/suites/overload.rs",
             "tests/suites/share_delivery/rules.rs",
         ],
     ),

@@ -1,6 +1,6 @@
 //! A weighted semaphore for the tasks of one shard, used for memory budgets and concurrency limits.
 //!
-//! Waiters are served first in, first out, or by self-clocked fair queueing. A request larger than
+//! Waiters are served first in, first out, or by fair queueing. A request larger than
 //! the capacity is granted when no other permit is held.
 
 use std::{
@@ -21,7 +21,7 @@ struct Inner {
     held: Cell<usize>,
     /// One signal for each waiter, in the order of service.
     waiting: RefCell<BTreeMap<Rank, Rc<Signal>>>,
-    /// The virtual finish time of the waiter that was served last.
+    /// The virtual time: the cost that each waiter would have got if all were served at once.
     clock: Cell<u64>,
     arrivals: Cell<u64>,
 }
@@ -75,7 +75,8 @@ impl Semaphore {
             waiter.signal.rearm();
             waiter.signal.wait().await;
         }
-        self.inner.clock.set(waiter.rank.0);
+        let share = cost.div_ceil(self.inner.waiting.borrow().len());
+        self.inner.clock.update(|clock| clock.saturating_add(share as u64));
         // Acquire before leaving the queue, so that the next waiter sees what is left.
         self.inner.take(amount)
     }
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn cheap_requests_overtake_an_expensive_one_until_they_have_cost_as_much() {
+    fn cheap_requests_overtake_an_expensive_one_but_do_not_starve_it() {
         let (semaphore, mut context) = (Semaphore::new(1), Context::from_waker(Waker::noop()));
         let mut held = semaphore.try_acquire(1);
         let mut expensive = pin!(semaphore.acquire_fairly(1, 1_000));
@@ -179,8 +180,19 @@ mod tests {
             }
             held.is_some()
         });
-        assert_eq!(overtaken.count(), 9);
+        assert_eq!(overtaken.count(), 18);
         assert!(expensive.poll(&mut context).is_ready());
+    }
+
+    #[test]
+    fn a_cheap_request_does_not_wait_for_a_round_of_expensive_ones() {
+        let (semaphore, mut context) = (Semaphore::new(1), Context::from_waker(Waker::noop()));
+        let held = semaphore.try_acquire(1);
+        let mut round = [(); 50].map(|()| Box::pin(semaphore.acquire_fairly(1, 1_000)));
+        assert!(round.iter_mut().all(|it| it.as_mut().poll(&mut context).is_pending()));
+        drop(held);
+        assert!(round[0].as_mut().poll(&mut context).is_ready());
+        assert!(pin!(semaphore.acquire_fairly(1, 100)).poll(&mut context).is_ready());
     }
 
     /// Counts how often it is woken.
