@@ -325,6 +325,9 @@ pub const STALLED_SHARE: usize = 2;
 /// How long a batch that found no room waits before it is tried again.
 pub const STALLED_RETRY: Duration = Duration::from_millis(1);
 
+/// The partitions, groups or transactions that a shard adds to a list before it yields.
+pub const LISTED_AT_A_TIME: usize = 1_000;
+
 /// The stalled partitions that a shard retries per [`STALLED_RETRY`], and in one turn.
 pub(crate) const STALLED_RETRIES_AT_A_TIME: usize = 8;
 

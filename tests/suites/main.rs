@@ -55,6 +55,7 @@ mod large_segments;
 mod larger_hosts;
 mod log_tools;
 mod logging;
+mod long_listings;
 mod memory_and_idle;
 mod mirror_broker;
 mod mirror_copy;

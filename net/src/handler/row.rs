@@ -2,7 +2,11 @@
 
 use std::{future::Future, pin::Pin};
 
-use millrace_engine::io::{buf::Chain, race};
+use millrace_engine::io::{
+    Spawn,
+    buf::{Chain, Pool},
+    race,
+};
 
 use super::{
     Broker, Peer, Permission,
@@ -11,7 +15,7 @@ use super::{
 };
 use crate::limits;
 use crate::wire::{
-    ApiKey, Decode, ErrorCodes, Message,
+    ApiKey, Decode, Encoder, ErrorCodes, Message,
     typed::{Decoded, REQUEST_BODY_CAP_BYTES, Throttled},
 };
 
@@ -101,6 +105,37 @@ where
     encode(&call, admitted.complete(&call, response))
 }
 
+/// As [`typed_call`], for a response that lists a whole table. If `is_long` says so, the compute
+/// pool encodes and frees it.
+pub(super) async fn listing_call<'a, Q, R, F>(
+    call: Call<'a>,
+    factor: usize,
+    handler: impl FnOnce(&'a Broker, &'a Peer, i16, Q) -> F,
+    is_long: fn(&R) -> bool,
+) -> Option<Chain>
+where
+    Q: Decode<'a> + Decoded + Rule<R>,
+    R: Message + Throttled + ErrorCodes + Send + 'static,
+    F: Future<Output = R>,
+{
+    let (mut request, _permit) = decode(&call, factor).await?;
+    let (version, correlation_id) = (call.header.version, call.header.correlation_id);
+    let mut response = match authorize::screen(&call, &mut request) {
+        Ok(admitted) => {
+            admitted.complete(&call, handler(call.broker, call.peer, version, request).await)
+        }
+        Err(denial) => *denial,
+    };
+    if !is_long(&response) {
+        return encode(&call, response);
+    }
+    account(&call, &mut response);
+    let work = move || {
+        Encoder::for_answers(Pool::new(0)).response(version, correlation_id, &response).ok()
+    };
+    call.broker.shard.env().run_long(work).await
+}
+
 /// As [`typed_call`], for a request that may wait for other clients as long as these like. `ask`
 /// makes of it what `handler` needs, and none of the memory that others wait for is held any more.
 pub(super) async fn waiting_call<'a, Q, A, R, F>(
@@ -160,9 +195,14 @@ async fn reserve(call: &Call<'_>, factor: usize) -> Option<Option<Permit>> {
     race(call.broker.decoded.reserve(factor * body_bytes), call.closed.wait()).await.map(Some)
 }
 
-fn encode(call: &Call<'_>, mut response: impl Message + Throttled + ErrorCodes) -> Option<Chain> {
+/// Counts the errors of a response, and charges its quota.
+fn account(call: &Call<'_>, response: &mut (impl Throttled + ErrorCodes)) {
     response.each_error_code(&mut |code| call.broker.recorder.error(call.header.key, code));
     response.set_throttle_time_ms(call.quota.answered(call.broker, call.peer));
+}
+
+fn encode(call: &Call<'_>, mut response: impl Message + Throttled + ErrorCodes) -> Option<Chain> {
+    account(call, &mut response);
     let (version, correlation_id) = (call.header.version, call.header.correlation_id);
     call.broker.encoder.borrow_mut().response(version, correlation_id, &response).ok()
 }

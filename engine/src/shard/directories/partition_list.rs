@@ -9,7 +9,7 @@ use crate::{
     error::{Error, Result},
     fields::Fields,
     io::{Disk, Env},
-    limits::SMALL_FILE_CAP_BYTES,
+    limits::{LISTED_AT_A_TIME, SMALL_FILE_CAP_BYTES},
     log::Format,
     meta::Image,
     shard::Shard,
@@ -97,9 +97,17 @@ impl<E: Env> Shard<E> {
             indexes.map(|partition| TopicPartition { topic: topic.id, partition })
         });
         let stored = &self.inner.partition_list;
-        let (partitions, uncreated): (Vec<_>, Vec<_>) =
-            all.partition(|id| stored.borrow().partitions.contains(id) || !self.is_offline(*id));
-        let partitions = partitions.into_iter().collect();
+        let (mut partitions, mut is_complete) = (BTreeSet::new(), true);
+        for (id, count) in all.zip(1_usize..) {
+            if !self.is_offline(id) || stored.borrow().partitions.contains(&id) {
+                partitions.insert(id);
+            } else {
+                is_complete = false;
+            }
+            if count.is_multiple_of(LISTED_AT_A_TIME) {
+                self.env().yield_now().await;
+            }
+        }
         // The metadata shows this run only once the broker is unfenced.
         let run = registered_run(image)
             .max(crate::limits::next_run_number(self.inner.previous_run.get()));
@@ -112,7 +120,7 @@ impl<E: Env> Shard<E> {
             }
             stored.replace(list);
         }
-        uncreated.is_empty()
+        is_complete
     }
 
     /// Whether the previous run has left a list, and it lacks this partition.

@@ -8,6 +8,8 @@ use millrace_engine::{
         ListGroups, OFFSETS_TOPIC, State,
         call::{Call, DescribedMember, GroupResponse, Listing, Outcome, Refusal},
     },
+    io::Spawn,
+    limits::LISTED_AT_A_TIME,
     types::{PartitionIndex, TopicPartition},
 };
 
@@ -127,7 +129,14 @@ pub(in crate::handler) async fn list_groups(
     let mut groups = Vec::new();
     for outcome in gather(&broker.describing, &coordinators, list).await {
         match outcome {
-            Some(Ok(listed)) => groups.extend(listed.into_iter().map(list_one)),
+            Some(Ok(listed)) => {
+                for group in listed {
+                    groups.push(list_one(group));
+                    if groups.len().is_multiple_of(LISTED_AT_A_TIME) {
+                        broker.shard.env().yield_now().await;
+                    }
+                }
+            }
             // Whoever coordinates those groups lists them; of a log that cannot be read nobody
             // does.
             Some(Err(Refusal::NotCoordinator | Refusal::Unreadable)) => {}

@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, HashSet};
 use millrace_engine::{
     group::matcher,
     io::{Clock, Spawn},
+    limits::LISTED_AT_A_TIME,
     txn::{
         State, TRANSACTION_STATE_TOPIC,
         call::{Call, Partition, Refusal, Response, Summary},
@@ -130,7 +131,7 @@ async fn list(
     let states: HashSet<_> = request.state_filters.iter().map(StrBytes::as_str).collect();
     let producers: HashSet<_> = request.producer_id_filters.iter().collect();
     let now_ms = env.wall_ms();
-    let is_wanted = |it: &&Summary| {
+    let is_wanted = |it: &Summary| {
         (states.is_empty() || states.contains(it.state.name()))
             && (producers.is_empty() || producers.contains(&it.producer.id.0))
             && (request.duration_filter < 0
@@ -148,7 +149,13 @@ async fn list(
             Ok(_) | Err(Refusal::NotCoordinator) => continue,
             Err(refusal) => return Err(code_of(refusal, true)),
         };
-        for it in all.iter().filter(is_wanted) {
+        for (it, count) in all.into_iter().zip(1_usize..) {
+            if count.is_multiple_of(LISTED_AT_A_TIME) {
+                env.yield_now().await;
+            }
+            if !is_wanted(&it) {
+                continue;
+            }
             bytes += size_of::<Listed>() + it.id.len();
             listed.push(filled!(Listed {
                 transactional_id: (&*it.id).into(),
