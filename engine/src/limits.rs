@@ -328,6 +328,12 @@ pub const STALLED_RETRY: Duration = Duration::from_millis(1);
 /// The partitions, groups or transactions that a shard adds to a list before it yields.
 pub const LISTED_AT_A_TIME: usize = 1_000;
 
+/// A response that is half full takes no more records after this many batches did not fit.
+pub(crate) const FETCH_MISFITS_MAX: usize = 4;
+
+/// The bytes of batches that a shard takes from other shards before it yields.
+pub(crate) const MAILBOX_TURN_BYTES: usize = 2 << 20;
+
 /// The stalled partitions that a shard retries per [`STALLED_RETRY`], and in one turn.
 pub(crate) const STALLED_RETRIES_AT_A_TIME: usize = 8;
 

@@ -143,7 +143,7 @@ impl<E: Env> Shard<E> {
     /// Reads every partition once, within `max_bytes` together.
     pub(super) async fn read_all(&self, wanted: &[Visit], max_bytes: usize) -> FetchedAll {
         let mut fetched = FetchedAll::new();
-        let mut room = Room { left_bytes: max_bytes, kept_bytes: 0 };
+        let mut room = Room { left_bytes: max_bytes, kept_bytes: 0, misfits: 0 };
         while fetched.len() < wanted.len() {
             let rest = &wanted[fetched.len()..];
             // A round allocates for all partitions that it is given, and may read only one.
@@ -273,6 +273,8 @@ fn or_not_owner(response: Option<Fetched>) -> Fetched {
 struct Room {
     left_bytes: usize,
     kept_bytes: usize,
+    /// The batches that did not fit after the response was half full.
+    misfits: usize,
 }
 
 impl Room {
@@ -289,6 +291,9 @@ impl Room {
         self.left_bytes = self.left_bytes.saturating_sub(fetched.records.len());
         // A search for smaller batches could cost a disk request for each further partition.
         if fetched.is_withheld() && self.left_bytes < own_limit.min(self.kept_bytes) {
+            self.misfits += 1;
+        }
+        if self.misfits == limits::FETCH_MISFITS_MAX {
             self.left_bytes = 0;
         }
     }

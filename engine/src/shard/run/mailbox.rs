@@ -19,8 +19,19 @@ use crate::{
 impl<E: Env> Shard<E> {
     /// Takes messages in order for as long as the shard lives.
     pub(super) async fn run_mailbox(self, mesh: Mesh<ShardMessage>) {
+        let mut taken_bytes = 0;
         loop {
-            self.take_message(mesh.recv().await);
+            let message = mesh.recv().await;
+            taken_bytes += match &message {
+                ShardMessage::Data { payload, .. } => payload.len(),
+                ShardMessage::Claimed { batch, .. } => batch.batch.payload.len(),
+                _ => 0,
+            };
+            self.take_message(message);
+            if taken_bytes >= crate::limits::MAILBOX_TURN_BYTES {
+                taken_bytes = 0;
+                self.env().yield_now().await;
+            }
         }
     }
 
