@@ -96,18 +96,24 @@ pub(in crate::handler) async fn describe_share_group_offsets(
         let request = filled!(DescribeOffsets { group: group, partitions: partitions });
         ask_share(broker, &wanted.group_id, request).await
     };
-    let mut bounds = Bounds::new();
+    let (mut bounds, mut refused) = (Bounds::new(), Vec::new());
     if version >= LAG_SINCE {
         // The snapshots are read twice, so that none is held while leaders are awaited.
         let outcomes = gather(&broker.describing, &request.groups, &ask).await;
-        let positions = outcomes.into_iter().flatten().flatten().flatten();
+        let found = outcomes.into_iter().enumerate().filter_map(|(at, outcome)| {
+            outcome?.map_err(|refusal| refused.push((at, refusal))).ok()
+        });
         let group = match &request.groups[..] {
             [only] if queues::is_asked(&request.unknown_tagged_fields) => Some(&*only.group_id),
             _ => None,
         };
-        bounds = bounds_of(broker, positions.map(|it| it.partition).collect(), group).await;
+        bounds = bounds_of(broker, found.flatten().map(|it| it.partition).collect(), group).await;
     }
-    let outcomes = gather(&broker.describing, &request.groups, &ask).await;
+    let mut outcomes = gather(&broker.describing, &request.groups, &ask).await;
+    // A group that has loaded since the first read would have no lag, so its client must retry.
+    for (at, refusal) in refused {
+        outcomes[at] = Some(Err(refusal));
+    }
     let groups = request.groups.iter().zip(outcomes).map(|(wanted, outcome)| {
         let mut group = filled!(DescribedGroup { group_id: wanted.group_id.clone() });
         match gathered(outcome) {
