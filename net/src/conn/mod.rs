@@ -419,7 +419,9 @@ async fn start(shared: &Shared, frame: Chain) -> Option<(handler::Kind, Queued)>
             if is_large {
                 Box::pin(shared.wait_for_queue(bytes)).await;
             }
-            peer.is_crowding.set(is_large && shared.connections.is_queue_crowded());
+            if row.kind != handler::Kind::Plain {
+                peer.is_crowding.set(is_large && shared.connections.is_queue_crowded());
+            }
             (bytes, Work::Run(copy))
         }
     };

@@ -111,7 +111,7 @@ pub struct Peer {
     pub address: IpAddr,
     /// Whether the client is throttled for exceeding a quota.
     pub throttle: Throttle,
-    /// Whether other connections need the memory of its latest request soon.
+    /// Whether other connections need the memory of its latest fetch soon.
     pub(crate) is_crowding: Cell<bool>,
     /// Whether it has asked for topics to be deleted; clones share it.
     pub(in crate::handler) has_deleted_topics: Rc<Cell<bool>>,
