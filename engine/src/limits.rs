@@ -337,15 +337,6 @@ pub(crate) const MAILBOX_TURN_BYTES: usize = 2 << 20;
 /// The stalled partitions that a shard retries per [`STALLED_RETRY`], and in one turn.
 pub(crate) const STALLED_RETRIES_AT_A_TIME: usize = 8;
 
-/// A log may have this many unwritten bytes although the tails of its volume exceed their budget.
-pub(crate) const QUIET_LOG_UNWRITTEN_BYTES: u64 = 16 << 10;
-
-/// That budget delays no batch up to this size, such as an offset commit or a transaction marker.
-pub(crate) const TINY_BATCH_BYTES: usize = 1 << 10;
-
-/// The unwritten tail chunks in a row after which an eviction stops. The next one continues there.
-pub(crate) const EVICTION_MISSES_MAX: usize = 128;
-
 /// Longest batch that is copied out of memory that it keeps without need while it waits for room,
 /// in bytes. A longer one fills most of what it lies in.
 pub const STALLED_COPY_BYTES_MAX: usize = 256 << 10;

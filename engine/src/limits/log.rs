@@ -347,3 +347,12 @@ pub const CLEAN_TRANSACTIONS_MAX: usize = 100_000;
 pub const SEAL_WAIT: Duration = Duration::from_millis(100);
 
 // Former names.
+
+/// A log may have this many unwritten bytes although the tails of its volume exceed their budget.
+pub(crate) const QUIET_LOG_UNWRITTEN_BYTES: u64 = 16 << 10;
+
+/// That budget delays no batch up to this size, such as an offset commit or a transaction marker.
+pub(crate) const TINY_BATCH_BYTES: usize = 1 << 10;
+
+/// The unwritten tail chunks in a row after which an eviction stops. The next one continues there.
+pub(crate) const EVICTION_MISSES_MAX: usize = 128;
