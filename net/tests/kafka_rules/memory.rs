@@ -157,7 +157,7 @@ fn the_settings_that_are_told_of_new_topics_are_bounded() {
     let mut request = CreateTopicsRequest::default();
     request.topics = (0..MANY).map(|number| creatable(&format!("t{number}"), 1)).collect();
     request.validate_only = true;
-    request.timeout_ms = 60_000;
+    request.timeout_ms = 600_000;
     let told = rig.connect().call(7, &request, |answer| {
         let told = answer.topics.iter().map(|topic| {
             assert_eq!(topic.error_code, 0);
