@@ -394,7 +394,8 @@ pub fn cores() -> usize {
 /// A fresh directory, on the disk that holds the build (a RAM disk would prove nothing of files).
 #[must_use]
 pub fn fresh_folder(name: &str) -> TempDir {
-    let scratch = target_dir().join("scratch");
+    let named = std::env::var_os("MILLRACE_TEST_SCRATCH");
+    let scratch = named.map_or_else(|| target_dir().join("scratch"), PathBuf::from);
     fs::create_dir_all(&scratch).expect("the build's directory is writable");
     let made = tempfile::Builder::new().prefix(&format!("{name}-")).tempdir_in(scratch);
     made.expect("a fresh directory")
@@ -449,6 +450,9 @@ pub fn test_program(name: &str) -> PathBuf {
 
 /// Cargo makes the binary of another package only when told to.
 fn build(binary: &str) -> io::Result<()> {
+    if std::env::var_os("MILLRACE_TEST_BUILT").is_some() {
+        return Ok(());
+    }
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.args(["build", "--quiet", "--bin", binary]);
     // Naming a test target selects the features of `cargo test --workspace`, whose libraries are

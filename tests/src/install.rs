@@ -42,11 +42,12 @@ pub fn cache(name: &str) -> Outcome<PathBuf> {
 }
 
 /// Fills `home` unless it was filled for the same `wanted` before. The note that says so is written
-/// last: an install that broke off starts afresh.
+/// last: an install that broke off starts afresh. Threads and processes take turns.
 ///
 /// # Errors
 /// Those of `install`, and of files.
 pub fn once(home: &Path, wanted: &str, install: impl FnOnce(&Path) -> Outcome<()>) -> Outcome<()> {
+    let _turn = lock(home)?;
     let note = home.join("installed-for");
     if fs::read_to_string(&note).is_ok_and(|installed| installed == wanted) {
         return Ok(());
@@ -57,6 +58,14 @@ pub fn once(home: &Path, wanted: &str, install: impl FnOnce(&Path) -> Outcome<()
     fs::create_dir_all(home)?;
     install(home)?;
     Ok(fs::write(note, wanted)?)
+}
+
+/// Locks a file next to `folder`, which may be removed meanwhile.
+fn lock(folder: &Path) -> io::Result<fs::File> {
+    folder.parent().map_or(Ok(()), fs::create_dir_all)?;
+    let file = fs::File::create(folder.with_added_extension("lock"))?;
+    file.lock()?;
+    Ok(file)
 }
 
 /// A Python environment of its own in `home`.
@@ -163,6 +172,8 @@ pub fn debian_packages(packages: &[&str]) -> Outcome<()> {
         command.args(words).env("DEBIAN_FRONTEND", "noninteractive");
         command
     };
+    // apt fails instead of waiting for its own lock.
+    let _turn = lock(&cache("apt")?)?;
     run(&mut apt(&["update", "-qq"]))?;
     run(apt(&["install", "-y", "-qq", "--no-install-recommends"]).args(packages))
 }
@@ -201,6 +212,18 @@ fn finish(command: &mut Command) -> Outcome<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_install_locks_its_folder_and_is_not_repeated() {
+        let cache = tempfile::tempdir().expect("a folder");
+        let home = cache.path().join("java-4.4");
+        let is_locked = |_: &Path| {
+            assert!(fs::File::open(cache.path().join("java-4.4.lock"))?.try_lock().is_err());
+            Ok(())
+        };
+        once(&home, "1", is_locked).expect("it is installed");
+        once(&home, "1", |_| Err("repeated".into())).expect("it is installed");
+    }
 
     #[test]
     fn a_step_that_fails_is_named() {

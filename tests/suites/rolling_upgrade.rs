@@ -35,6 +35,20 @@ fn old_binary() -> &'static Path {
     BINARY.get_or_init(|| release("MILLRACE_TEST_OLD_BIN", "release", "b0f9e66"))
 }
 
+fn previous_binary() -> PathBuf {
+    release("MILLRACE_TEST_PREVIOUS_BIN", "previous-release", "666ffee5")
+}
+
+/// `.ci/long` runs this first, so that no other test competes with the builds.
+#[test]
+#[ignore = "long: builds two earlier releases"]
+fn the_earlier_releases_build_and_run() {
+    for release in [old_binary(), &previous_binary()] {
+        let version = install::output(Command::new(release).arg("--version")).expect("it runs");
+        assert!(version.starts_with("millrace "), "{version}");
+    }
+}
+
 /// The binary that `variable` names, or else that of `commit`, which is built once into the cache.
 fn release(variable: &str, folder: &str, commit: &str) -> PathBuf {
     env::var_os(variable).map(PathBuf::from).unwrap_or_else(|| {
@@ -327,7 +341,7 @@ fn upgrade_under_load(peer_protocol: &str) {
 #[test]
 #[ignore = "long: builds the previous release; needs kcat"]
 fn an_upgrade_can_be_undone_under_load_until_it_is_finalized() {
-    let previous = release("MILLRACE_TEST_PREVIOUS_BIN", "previous-release", "666ffee5");
+    let previous = previous_binary();
     under_load(&previous, "SSL", ["2", "3", "2"], |secured| {
         let finalize = "cluster finalize-upgrade";
         secured.restart(&[1, 2, 3], binary());

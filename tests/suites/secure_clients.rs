@@ -60,8 +60,6 @@ fn assert_client_logs_in(client: Command) {
 fn python(client: &str) -> Command {
     let (cache, lock) =
         (install::cache("clients").expect("a cache"), source("python/requirements.txt"));
-    let turn = fs::File::open(&cache).expect("a folder");
-    turn.lock().expect("one test installs at a time");
     let (home, wanted) = (cache.join("python"), fs::read_to_string(&lock).expect("the lock file"));
     let installed = install::once(&home, &wanted, |home| {
         install::venv(home)?;

@@ -55,6 +55,9 @@ fn steps_met(said: &str) -> Outcome<usize> {
 
 /// As `cargo test --workspace` builds it, so that it is there already.
 fn build() -> Outcome<PathBuf> {
+    if let Some(path) = std::env::var_os("MILLRACE_TEST_ENGINE_UNITS") {
+        return Ok(path.into());
+    }
     let arguments = ["test", "--workspace", "--lib", "--no-run", "--color", "never"];
     let output = Command::new(env!("CARGO")).args(arguments).current_dir(ROOT).output()?;
     let said = String::from_utf8_lossy(&output.stderr);
