@@ -145,12 +145,13 @@ fn drawn_nodes_form_one_cluster_or_name_the_cause() {
 }
 
 #[test]
-#[ignore = "long: 100 clusters from MILLRACE_TEST_SEED on"]
+#[ignore = "long: MILLRACE_TEST_CLUSTERS (100) clusters from MILLRACE_TEST_SEED on"]
 fn many_drawn_nodes_form_one_cluster_or_name_the_cause() {
-    let first = std::env::var("MILLRACE_TEST_SEED").map_or(4, |it| it.parse().expect("a number"));
+    let number = |name, default| std::env::var(name).map_or(default, |it| it.parse().expect(name));
+    let (first, count) = (number("MILLRACE_TEST_SEED", 4), number("MILLRACE_TEST_CLUSTERS", 100));
     std::thread::scope(|scope| {
         for part in 0..4 {
-            scope.spawn(move || (0..25).for_each(|at| check(first + part * 25 + at)));
+            scope.spawn(move || (first + part..first + count).step_by(4).for_each(check));
         }
     });
 }

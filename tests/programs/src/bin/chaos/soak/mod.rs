@@ -46,7 +46,7 @@ const FAULTS: [Fault; 8] = [
 
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// How long the faults and commands go on
+    /// How long the faults and commands go on; those that have not run by then follow once
     #[arg(long, default_value = "60", value_name = "N")]
     minutes: f64,
     /// Only these faults and commands, by the names that a run prints
@@ -148,6 +148,11 @@ impl Soak {
         self.take_steps(&mild, length * 2 / 3)?;
         self.run.spared = None;
         self.take_steps(steps, length)?;
+        for step in steps {
+            if !self.counts.contains_key(step) {
+                self.take(*step).map_err(|it| format!("{step}: {it}"))?;
+            }
+        }
         let counts: Vec<_> = self.counts.iter().map(|(step, it)| format!("{step} {it}")).collect();
         println!("steps: {}", counts.join(", "));
         Ok(())
