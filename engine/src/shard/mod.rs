@@ -14,7 +14,7 @@
 //! - `share_state`: opening and saving a share group's state at its coordinator.
 //! - `delivery`: share sessions, share-partitions and dead letters.
 //! - `replication`: in a cluster, the roles of its replicas and its links to other nodes.
-//! - `directories`: finding and placing partition directories.
+//! - `directories`: finding, placing and deleting partition directories.
 //! - `lifecycle`: opening, repairing, moving and deleting partitions.
 //! - `tiering`: uploads to the bucket, deletions in it, and restores from it.
 //! - `background`: retention, compaction, scrubbing and retries.
@@ -53,7 +53,7 @@ mod transactions;
 mod values;
 
 use std::{
-    cell::{Cell, OnceCell, RefCell},
+    cell::{Cell, OnceCell},
     rc::Rc,
     sync::Arc,
 };
@@ -186,12 +186,11 @@ struct Inner<E: Env> {
     deliveries: Rc<delivery::Deliveries<E>>,
     /// Only a cluster member has one.
     replicator: OnceCell<replication::Replicator<E>>,
-    partition_list: RefCell<directories::partition_list::PartitionList>,
-    /// The run in this broker's registration when the shard started.
-    previous_run: Cell<u64>,
+    directories: Rc<directories::Directories<E>>,
+    leftovers: directories::leftovers::Leftovers<E>,
+    set_aside: Rc<directories::set_aside::SetAside<E>>,
     applied: lifecycle::images::Applied<E>,
     moves: lifecycle::moving::Moves<E>,
-    leftovers: RefCell<lifecycle::deletion::Leftovers>,
     recovered: Cell<lifecycle::recovered::Recovered>,
     connections: api::connections::Connections,
     drained: run::shutdown::Drained,

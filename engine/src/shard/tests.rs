@@ -27,14 +27,7 @@ use std::{
     time::Duration,
 };
 
-use super::{
-    calls::Call,
-    join::Join,
-    lifecycle::{deletion, images},
-    message::ShardMessage,
-    requests::Stop,
-    *,
-};
+use super::{calls::Call, join::Join, lifecycle::images, message::ShardMessage, requests::Stop, *};
 use crate::{
     batch::{Accepted, HEADER_BYTES, Header},
     config::BrokerConfig,

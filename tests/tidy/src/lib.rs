@@ -25,7 +25,7 @@ mod words;
 pub use density::{Density, densities};
 pub use licences::{list_dependencies, refused_licences};
 pub use references::missing_tests;
-pub use shard_parts::shard_cycles;
+pub use shard_parts::{shard_cycles, shard_size};
 pub use source::Source;
 pub use tree::{Tree, read_tree};
 

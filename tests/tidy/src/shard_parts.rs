@@ -39,6 +39,9 @@ const PARTS: [&str; 23] = [
     "run",
 ];
 
+/// The most methods that `Shard` may have.
+const METHODS_MAX: usize = 219;
+
 const ROOT_TYPES: [&str; 3] = ["Shard", "Inner", "ShardSetup"];
 
 /// The part that owns each method of `Shard`, or each field of `Inner`.
@@ -70,6 +73,19 @@ pub fn shard_cycles(tree: &Tree) -> Vec<Finding> {
     findings
 }
 
+/// A finding if `Shard` has too many methods of its own. Those of its traits do not count.
+#[must_use]
+pub fn shard_size(tree: &Tree) -> Option<Finding> {
+    let files = tree.iter().filter(|it| it.0.starts_with("engine/src/") && it.0.ends_with(".rs"));
+    let count: usize = files.map(|(path, text)| methods_in(&Source::new(path, text)).count()).sum();
+    let text = format!(
+        "Shard has {count} methods, at most {METHODS_MAX}: move some to a type of their own, and \
+         hand it the collaborators that it needs"
+    );
+    let path = format!("{SHARD}mod.rs");
+    (count > METHODS_MAX).then_some(Finding { path, line: 1, rule: "shard-size", text })
+}
+
 fn module_of(source: &Source) -> Vec<&str> {
     let inside = source.path[SHARD.len()..].trim_end_matches(".rs");
     inside.split('/').filter(|name| *name != "mod").collect()
@@ -98,13 +114,17 @@ fn lines_in_items(source: &Source) -> impl Iterator<Item = (usize, &str, &str)> 
     })
 }
 
+/// The names of the methods that `source` adds to `Shard`.
+fn methods_in(source: &Source) -> impl Iterator<Item = &str> {
+    let own = lines_in_items(source).filter(|(_, item, _)| item.ends_with("> Shard<E> {"));
+    own.filter_map(|(_, _, code)| tokens(code).skip_while(|it| *it != "fn").nth(1))
+}
+
 fn methods(sources: &[Source]) -> Owners<'_> {
     let mut owners = Owners::new();
     for source in sources {
         let Some(&part) = module_of(source).first() else { continue };
-        let own = lines_in_items(source).filter(|(_, item, _)| item.ends_with("> Shard<E> {"));
-        let names = own.filter_map(|(_, _, code)| tokens(code).skip_while(|it| *it != "fn").nth(1));
-        owners.extend(names.map(|name| (name, part)));
+        owners.extend(methods_in(source).map(|name| (name, part)));
     }
     owners
 }

@@ -315,6 +315,18 @@ fn the_parts_of_the_shard_depend_on_each_other_in_one_direction() {
 }
 
 #[test]
+fn the_shard_has_fewer_than_220_methods() {
+    assert_eq!(tidy::shard_size(&repository()), None);
+    let block =
+        |count| format!("impl<E: Env> Shard<E> {{\n{}}}\n", "    fn f() {}\n".repeat(count));
+    for (count, is_reported) in [(19, false), (20, true)] {
+        let files = [("shard/mod.rs", block(200)), ("released/shard.rs", block(count))];
+        let tree = files.map(|(file, text)| (format!("engine/src/{file}"), text)).into();
+        assert_eq!(tidy::shard_size(&tree).is_some(), is_reported);
+    }
+}
+
+#[test]
 fn a_dependency_against_the_order_of_the_shards_parts_is_reported() {
     let in_shard = |code| format!("impl<E: Env> Shard<E> {{\n    {code}\n}}\n");
     for (file, text, count) in [

@@ -5,7 +5,7 @@ use crate::{
     limits::LOGS_SAMPLED_AT_A_TIME,
     log::CacheStatistics,
     shard::{Shard, values::activity::Activity},
-    types::{Offset, TopicPartition},
+    types::{Offset, SetAsideUsage, TopicPartition},
 };
 
 /// One open log at one moment.
@@ -28,6 +28,11 @@ pub struct LogSample {
 }
 
 impl<E: Env> Shard<E> {
+    /// Measures what all shards have set aside in the log directory `at`, if it can be read.
+    pub async fn set_aside_usage(&self, at: usize) -> Option<SetAsideUsage> {
+        self.inner.set_aside.usage(at).await
+    }
+
     /// What this shard has done outside requests.
     #[must_use]
     pub fn activity(&self) -> Activity {

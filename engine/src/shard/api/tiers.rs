@@ -6,7 +6,9 @@ use crate::{
     io::{Env, link::LocalFuture},
     shard::{
         Shard,
+        lifecycle::images::Work,
         partition::{Partition, remote::shared::Access},
+        replication::repair::RepairKind,
         requests::Request,
         tiering::{self, Host, Tiering},
         values::tier::{TierActivity, TierSample},
@@ -71,11 +73,13 @@ impl<E: Env> Host<E> for Shard<E> {
     }
 
     fn restart_follower(&self, partition: &Partition<E>, start: Offset) {
-        self.restart_follower(partition, start);
+        if let Some(replicator) = self.inner.replicator.get() {
+            replicator.repairs().schedule(partition, RepairKind::Restart(start), self);
+        }
     }
 
     fn restart_leader(&self, partition: &Partition<E>, start: Offset) {
-        self.restart_from_bucket(partition, start);
+        self.queue_work(Work::Restart(partition.id, partition.epoch(), start));
     }
 
     fn forget_lost_offsets(&self, partition: &Partition<E>) -> LocalFuture<'_, ()> {
@@ -83,7 +87,13 @@ impl<E: Env> Host<E> for Shard<E> {
     }
 
     fn serve(&self, partition: &Rc<Partition<E>>) {
-        self.serve_reconciled(partition);
+        let (was_held, image) = (partition.tier().gate().open(), self.image());
+        let is_open = self.find(partition.id).is_some_and(|it| Rc::ptr_eq(&it, partition));
+        match image.topic_by_id(partition.id.topic).filter(|_| is_open) {
+            Some(_) if partition.is_replicated() => self.retake_role(partition),
+            Some(topic) if was_held => self.begin_coordinator(topic, partition.id),
+            _ => {}
+        }
     }
 }
 

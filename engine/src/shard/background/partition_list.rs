@@ -22,7 +22,7 @@ impl<E: Env> Shard<E> {
                 return;
             }
             // A partition that a later image has deleted is not offline, and never comes back.
-            let is_complete = self.store_partition_list(&image).await;
+            let is_complete = self.inner.directories.list().store(&image).await;
             let is_due = async {
                 sleep(PARTITION_LIST_PAUSE_MS).await;
                 let changed = self.applied_everywhere(image.version() + 1);

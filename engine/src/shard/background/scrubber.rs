@@ -33,7 +33,7 @@ impl<E: Env> Shard<E> {
             let Some(partition) = self.find(id) else { continue };
             for damage in partition.log().scrub(bytes_per_second).await {
                 crate::notice!(error: "millrace: scrubbing found corruption: {damage}; {REMEDY}");
-                self.report_damage(&partition, &damage);
+                self.faults().inspect(|faults| faults.report_damage(&partition, &damage));
             }
             self.env().yield_now().await;
         }

@@ -6,19 +6,17 @@
 
 use std::{collections::BTreeSet, io::ErrorKind, path::PathBuf};
 
+use super::{
+    Directories,
+    identity::{self, Found},
+    strays,
+};
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env},
     log::{
         delete_directory, remove_later,
         transfer::moved::{self, CopyId},
-    },
-    shard::{
-        Shard,
-        directories::{
-            identity::{self, Found},
-            strays,
-        },
     },
     types::TopicPartition,
 };
@@ -50,13 +48,13 @@ impl LeftCopy {
     }
 }
 
-impl<E: Env> Shard<E> {
+impl<E: Env> Directories<E> {
     /// Gives the copy that one of `moved` names the place of the partition `name`. Returns the log
     /// directory that it is in, or `None` where nothing has moved.
     ///
     /// # Errors
     /// `Corrupt` where the copy is nowhere: it has records that `moved` has not. Else the disk's.
-    pub(in crate::shard) async fn finish_move(
+    pub(super) async fn finish_move(
         &self,
         name: &str,
         partition: TopicPartition,
@@ -64,7 +62,7 @@ impl<E: Env> Shard<E> {
     ) -> Result<Option<usize>> {
         for from in moved {
             let copy = from.to.directory_of(name);
-            for (at, directory) in self.log_directories().iter().enumerate() {
+            for (at, directory) in self.context.directories().iter().enumerate() {
                 let (copy, path) = (directory.path.join(&copy), directory.path.join(name));
                 if !self.may_lie_in(at, partition)
                     || identity::find(&directory.disk, &copy).await?
@@ -104,21 +102,21 @@ impl<E: Env> Shard<E> {
     }
 
     /// Removes a directory that a partition has moved from; its name is free when it completes.
-    pub(in crate::shard) async fn remove_moved(&self, from: &Moved) -> Result<()> {
-        let volume = &self.log_directories()[from.at].volume;
+    pub(super) async fn remove_moved(&self, from: &Moved) -> Result<()> {
+        let volume = &self.context.directories()[from.at].volume;
         let deleted = delete_directory(volume, &from.path).await;
         deleted.map_err(|error| Error::from_io(&from.path.display().to_string(), &error))
     }
 
     /// Removes those of `copies` that no record names. Looked for before the first client, so that
     /// no move of this process is met.
-    pub(in crate::shard) async fn remove_copies(&self, copies: Vec<LeftCopy>) {
+    pub(super) async fn remove_copies(&self, copies: Vec<LeftCopy>) {
         if copies.is_empty() {
             return;
         }
         let recorded = self.recorded_copies().await;
         for copy in copies {
-            let directory = &self.log_directories()[copy.at];
+            let directory = &self.context.directories()[copy.at];
             let path = directory.path.join(&copy.name);
             match &recorded {
                 Ok(recorded) if recorded.contains(&copy.id) => {}
@@ -141,12 +139,12 @@ impl<E: Env> Shard<E> {
 
     /// The copies that partitions have moved to, by the records in all directories.
     async fn recorded_copies(&self) -> Result<BTreeSet<CopyId>> {
-        if let Some(absent) = self.inner.context.at_start().absent() {
+        if let Some(absent) = self.context.at_start().absent() {
             let text = format!("log directory {} is missing from log.dirs", absent.path.display());
             return Err(Error::new(Kind::Retry, text));
         }
         let mut recorded = BTreeSet::new();
-        for directory in self.log_directories() {
+        for directory in self.context.directories() {
             let failed = |error| Error::from_io(&directory.path.display().to_string(), &error);
             for name in directory.disk.list(&directory.path).await.map_err(failed)? {
                 let path = directory.path.join(name);

@@ -2,7 +2,34 @@
 
 pub(super) mod identity;
 pub(super) mod interrupted_moves;
-pub(super) mod partition_list;
+pub(super) mod leftovers;
+mod partition_list;
 mod placement;
-mod set_aside;
+pub(super) mod set_aside;
 pub(super) mod strays;
+
+use std::rc::Rc;
+
+use self::partition_list::PartitionList;
+use crate::{
+    io::Env,
+    shard::{context::Context, partition::unopened::Unopened},
+};
+
+/// Finds, creates and renames the directories of one shard's partitions. It opens no log.
+pub(super) struct Directories<E: Env> {
+    context: Rc<Context<E>>,
+    unopened: Rc<Unopened>,
+    list: PartitionList<E>,
+}
+
+impl<E: Env> Directories<E> {
+    pub(super) fn new(context: Rc<Context<E>>, unopened: Rc<Unopened>) -> Self {
+        let list = PartitionList::new(context.clone(), unopened.offline().clone());
+        Self { context, unopened, list }
+    }
+
+    pub(super) fn list(&self) -> &PartitionList<E> {
+        &self.list
+    }
+}

@@ -2,7 +2,12 @@
 //! created. The metadata cannot tell a lost directory from one that a crash or a full disk
 //! prevented.
 
-use std::{collections::BTreeSet, io};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    io,
+    rc::Rc,
+};
 
 use crate::{
     crc::crc32c,
@@ -12,7 +17,7 @@ use crate::{
     limits::{LISTED_AT_A_TIME, SMALL_FILE_CAP_BYTES},
     log::Format,
     meta::Image,
-    shard::Shard,
+    shard::{context::Context, partition::offline::OfflinePartitions},
     types::{PartitionIndex, TopicId, TopicPartition},
 };
 
@@ -21,7 +26,7 @@ const FORMAT: Format = Format { magic: *b"MRPL", version: 1 };
 
 /// The contents of the file.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(in crate::shard) struct PartitionList {
+struct Contents {
     /// The checksum of `millrace.forgotten.directory.ids`, whose change gives partitions up once.
     /// It is `None` if there is no valid file.
     forgotten: Option<u32>,
@@ -30,7 +35,7 @@ pub(in crate::shard) struct PartitionList {
     partitions: BTreeSet<TopicPartition>,
 }
 
-impl PartitionList {
+impl Contents {
     fn encode(&self) -> Vec<u8> {
         let mut content = self.forgotten.unwrap_or_default().to_be_bytes().to_vec();
         content.extend(self.run.to_be_bytes());
@@ -59,15 +64,28 @@ fn registered_run(image: &Image) -> u64 {
     image.broker(image.node_id()).map_or(0, |broker| broker.run)
 }
 
-impl<E: Env> Shard<E> {
+/// One shard's view of the file.
+pub(in crate::shard) struct PartitionList<E: Env> {
+    context: Rc<Context<E>>,
+    offline: OfflinePartitions,
+    stored: RefCell<Contents>,
+    /// The run in this broker's registration when the shard started.
+    previous_run: Cell<u64>,
+}
+
+impl<E: Env> PartitionList<E> {
+    pub(super) fn new(context: Rc<Context<E>>, offline: OfflinePartitions) -> Self {
+        Self { context, offline, stored: RefCell::default(), previous_run: Cell::new(0) }
+    }
+
     /// Reads the list. Shard 0 keeps all of it, and the others keep their own partitions.
-    pub(in crate::shard) async fn read_partition_list(&self) {
-        let (directory, image) = (&self.log_directories()[0], self.image());
-        self.inner.previous_run.set(registered_run(&image));
+    pub(in crate::shard) async fn read(&self, is_own: impl Fn(TopicPartition) -> bool) {
+        let (directory, image) = (&self.context.directories()[0], self.context.image().clone());
+        self.previous_run.set(registered_run(&image));
         let path = directory.path.join(FILE_NAME);
         let list = match directory.disk.read_file(&path, SMALL_FILE_CAP_BYTES).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return,
-            read => read.ok().and_then(|bytes| PartitionList::decode(&bytes)),
+            read => read.ok().and_then(|bytes| Contents::decode(&bytes)),
         };
         let Some(mut list) = list else {
             return crate::notice!(
@@ -76,17 +94,17 @@ impl<E: Env> Shard<E> {
                 path.display()
             );
         };
-        list.partitions.retain(|id| self.id().0 == 0 || self.owner(*id) == self.id());
+        list.partitions.retain(|id| self.context.id().0 == 0 || is_own(*id));
         let has_forgotten = !image.config().forgotten_directories.is_empty();
         if !has_forgotten || list.forgotten == forgotten_directories(&image) {
-            self.inner.partition_list.replace(list);
+            self.stored.replace(list);
         }
     }
 
     /// Stores the partitions of `image`, which all shards have applied. Returns whether the file
     /// lists all of them now.
-    pub(in crate::shard) async fn store_partition_list(&self, image: &Image) -> bool {
-        assert_eq!(self.id().0, 0, "one shard writes the file");
+    pub(in crate::shard) async fn store(&self, image: &Image) -> bool {
+        assert_eq!(self.context.id().0, 0, "one shard writes the file");
         let all = image.topics().flat_map(|topic| {
             let indexes = (0..)
                 .zip(&topic.partitions)
@@ -96,24 +114,24 @@ impl<E: Env> Shard<E> {
                 .map(|it| PartitionIndex(it.0));
             indexes.map(|partition| TopicPartition { topic: topic.id, partition })
         });
-        let stored = &self.inner.partition_list;
+        let stored = &self.stored;
         let (mut partitions, mut is_complete) = (BTreeSet::new(), true);
         for (id, count) in all.zip(1_usize..) {
-            if !self.is_offline(id) || stored.borrow().partitions.contains(&id) {
+            if !self.offline.contains(id) || stored.borrow().partitions.contains(&id) {
                 partitions.insert(id);
             } else {
                 is_complete = false;
             }
             if count.is_multiple_of(LISTED_AT_A_TIME) {
-                self.env().yield_now().await;
+                self.context.env().yield_now().await;
             }
         }
         // The metadata shows this run only once the broker is unfenced.
-        let run = registered_run(image)
-            .max(crate::limits::next_run_number(self.inner.previous_run.get()));
-        let list = PartitionList { forgotten: forgotten_directories(image), run, partitions };
+        let run =
+            registered_run(image).max(crate::limits::next_run_number(self.previous_run.get()));
+        let list = Contents { forgotten: forgotten_directories(image), run, partitions };
         if list != *stored.borrow() {
-            let directory = &self.log_directories()[0];
+            let directory = &self.context.directories()[0];
             let path = directory.path.join(FILE_NAME);
             if directory.disk.write_file(&path, &list.encode()).await.is_err() {
                 return false;
@@ -125,21 +143,18 @@ impl<E: Env> Shard<E> {
 
     /// Whether the previous run has left a list, and it lacks this partition.
     pub(in crate::shard) fn is_unlisted(&self, id: TopicPartition) -> bool {
-        let list = self.inner.partition_list.borrow();
+        let list = self.stored.borrow();
         list.forgotten.is_some()
-            && list.run >= self.inner.previous_run.get()
+            && list.run >= self.previous_run.get()
             && !list.partitions.contains(&id)
     }
 
     /// Refuses to create the directory of a single node's partition that has had one.
     pub(super) fn refuse_listed(&self, name: &str, id: TopicPartition) -> Result<()> {
-        let image = self.image();
+        let image = self.context.image().clone();
         // A tiered partition starts again from the bucket.
         let has_bucket = image.config().tier().is_some() && image.tier_of(id.topic).is_some();
-        if image.is_replicated()
-            || has_bucket
-            || !self.inner.partition_list.borrow().partitions.contains(&id)
-        {
+        if image.is_replicated() || has_bucket || !self.stored.borrow().partitions.contains(&id) {
             return Ok(());
         }
         if image.config().forgets_file(name) {

@@ -7,17 +7,16 @@
 
 use std::io::ErrorKind;
 
+use super::{
+    Directories,
+    identity::{self, Found},
+    interrupted_moves::Moved,
+};
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env},
     meta::partition_metadata,
-    shard::{
-        Shard,
-        directories::{
-            identity::{self, Found},
-            interrupted_moves::Moved,
-        },
-    },
+    shard::replication::faults::Faults,
     types::{TopicPartition, uuid_text},
 };
 
@@ -32,12 +31,30 @@ struct Locations {
     moved: Vec<Moved>,
 }
 
-impl<E: Env> Shard<E> {
-    /// The log directory that holds the partition `name` already, or one in which it is made.
-    pub(in crate::shard) async fn directory_of(
+impl<E: Env> Directories<E> {
+    /// Returns the log directory of a partition that is not open, and creates the partition's
+    /// directory if it has none. `faults` are those of a cluster member.
+    pub(in crate::shard) async fn locate(
         &self,
         name: &str,
         partition: TopicPartition,
+        faults: Option<&Faults<E>>,
+    ) -> Result<usize> {
+        if let Some(faults) = faults.filter(|it| it.is_missing(partition)) {
+            faults.refuse_missing(name, partition)?;
+        }
+        let at = self.find_or_create(name, partition, faults).await?;
+        if self.unopened.holds(partition) {
+            self.sync_names(at, name).await?;
+        }
+        Ok(at)
+    }
+
+    async fn find_or_create(
+        &self,
+        name: &str,
+        partition: TopicPartition,
+        faults: Option<&Faults<E>>,
     ) -> Result<usize> {
         let mut locations = self.search_directories(name, partition).await?;
         if locations.own.is_none() && self.take_back(name, partition).await? {
@@ -54,8 +71,8 @@ impl<E: Env> Shard<E> {
         for at in &locations.unidentified {
             self.refuse_files(*at, name, partition).await?;
         }
-        self.refuse_listed(name, partition)?;
-        self.refuse_missing_replica(name, partition)?;
+        self.list.refuse_listed(name, partition)?;
+        faults.map_or(Ok(()), |it| it.refuse_missing(name, partition))?;
         match locations.unidentified.first() {
             Some(at) => {
                 self.sync_names(*at, name).await?;
@@ -69,7 +86,7 @@ impl<E: Env> Shard<E> {
     /// aside.
     async fn search_directories(&self, name: &str, partition: TopicPartition) -> Result<Locations> {
         let mut locations = Locations::default();
-        for (at, directory) in self.log_directories().iter().enumerate() {
+        for (at, directory) in self.context.directories().iter().enumerate() {
             if !self.may_lie_in(at, partition) {
                 continue;
             }
@@ -98,16 +115,16 @@ impl<E: Env> Shard<E> {
     /// Whether a partition can be in the log directory `at`. One that there was not at the start
     /// can only be where it was tried: nobody need look for it on a disk that has failed, which may
     /// not even say that nothing is there.
-    pub(in crate::shard) fn may_lie_in(&self, at: usize, partition: TopicPartition) -> bool {
-        !self.log_directories()[at].has_failed()
-            || self.inner.context.at_start().had(partition)
-            || self.inner.unopened.tries_in(at, partition) > 0
+    pub(super) fn may_lie_in(&self, at: usize, partition: TopicPartition) -> bool {
+        !self.context.directories()[at].has_failed()
+            || self.context.at_start().had(partition)
+            || self.unopened.tries_in(at, partition) > 0
     }
 
     /// One of the two is a copy, and whichever were served, records could be missing.
     fn is_in_both(&self, name: &str, locations: [usize; 2]) -> Error {
         let [one, other] =
-            locations.map(|at| self.log_directories()[at].path.display().to_string());
+            locations.map(|at| self.context.directories()[at].path.display().to_string());
         let text = format!(
             "partition {name} exists in both {one} and {other}; move the older copy out of \
              log.dirs"
@@ -118,7 +135,7 @@ impl<E: Env> Shard<E> {
     /// Refuses a directory that has files but no `partition.metadata`. The files may be an
     /// incomplete copy or a deleted topic's, and must not be served as this partition.
     async fn refuse_files(&self, at: usize, name: &str, partition: TopicPartition) -> Result<()> {
-        let directory = &self.log_directories()[at];
+        let directory = &self.context.directories()[at];
         let path = directory.path.join(name);
         if identity::is_begun(&directory.disk, &path).await? {
             return Ok(());
@@ -143,7 +160,7 @@ impl<E: Env> Shard<E> {
         name: &str,
         partition: TopicPartition,
     ) -> Result<()> {
-        let directory = &self.log_directories()[at];
+        let directory = &self.context.directories()[at];
         let path = directory.path.join(name);
         match identity::find(&directory.disk, &path).await? {
             Found::Nothing => return Ok(()),
@@ -168,7 +185,7 @@ impl<E: Env> Shard<E> {
     /// With a data directory gone since before the start, a partition that there was then and that
     /// is nowhere may be in it, whenever it is looked for.
     fn refuse_lost(&self, name: &str, partition: TopicPartition) -> Result<()> {
-        let start = self.inner.context.at_start();
+        let start = self.context.at_start();
         let Some(gone) = start.absent().filter(|_| start.had(partition)) else {
             return Ok(());
         };
@@ -185,8 +202,8 @@ impl<E: Env> Shard<E> {
 
     /// An earlier try or process may have left names that no directory sync covered; they would be
     /// taken for durable now that they are found.
-    pub(in crate::shard) async fn sync_names(&self, at: usize, name: &str) -> Result<()> {
-        let directory = &self.log_directories()[at];
+    async fn sync_names(&self, at: usize, name: &str) -> Result<()> {
+        let directory = &self.context.directories()[at];
         for path in [&directory.path, &directory.path.join(name)] {
             let synced = directory.disk.sync_dir(path).await;
             synced.map_err(|error| Error::from_io(&path.display().to_string(), &error))?;
@@ -198,18 +215,18 @@ impl<E: Env> Shard<E> {
     async fn begin(&self, at: usize, name: &str, partition: TopicPartition) -> Result<usize> {
         // Whatever fails from here on, its directory may be there: it is looked for in this place,
         // also on a disk that has failed by then, until the partition is open.
-        self.inner.unopened.note_try(at, partition);
+        self.unopened.note_try(at, partition);
         let begun = self.identify(at, name, partition).await;
         if begun.as_ref().is_err_and(Error::is_resource_exhaustion) {
             // Lets the next attempt choose another disk. A non-empty directory stays.
-            let directory = &self.log_directories()[at];
+            let directory = &self.context.directories()[at];
             let _may_stay = directory.disk.remove_dir(&directory.path.join(name)).await;
         }
         begun
     }
 
     async fn identify(&self, at: usize, name: &str, partition: TopicPartition) -> Result<usize> {
-        let directory = &self.log_directories()[at];
+        let directory = &self.context.directories()[at];
         let path = directory.path.join(name);
         let failed = |error| Error::from_io(&path.display().to_string(), &error);
         directory.disk.create_dir(&path).await.map_err(failed)?;
@@ -223,11 +240,11 @@ impl<E: Env> Shard<E> {
     /// Among the rest it takes the one with the fewest partitions. Creating the directory is no
     /// test for free space, because it succeeds on a disk that is too full for an append.
     fn emptiest_directory(&self, partition: TopicPartition) -> usize {
-        let unopened = &self.inner.unopened;
-        let open = self.log_directories().iter().map(|directory| directory.partitions.get());
+        let unopened = &self.unopened;
+        let open = self.context.directories().iter().map(|directory| directory.partitions.get());
         let mut counts: Vec<_> = open.collect();
         unopened.count_by_directory(&mut counts);
-        let locations = self.log_directories().iter().enumerate();
+        let locations = self.context.directories().iter().enumerate();
         let healthy = locations.filter(|(_, directory)| !directory.has_failed());
         let best = healthy.min_by_key(|(at, directory)| {
             let tries = unopened.tries_in(*at, partition);

@@ -1,22 +1,34 @@
 //! The budget for set-aside records. It never causes a deletion.
 
+use std::rc::Rc;
+
 use crate::{
     io::{Disk, Env},
     limits::{SET_ASIDE_RECHECK_NS, SET_ASIDE_SHARE},
     log::inspect::set_aside::Entry,
-    shard::Shard,
+    shard::context::Context,
     types::SetAsideUsage,
 };
 
-impl<E: Env> Shard<E> {
+/// The set-aside records in a shard's log directories.
+pub(in crate::shard) struct SetAside<E: Env> {
+    context: Rc<Context<E>>,
+}
+
+impl<E: Env> SetAside<E> {
+    pub(in crate::shard) fn new(context: Rc<Context<E>>) -> Self {
+        Self { context }
+    }
+
     /// Whether a follower in the log directory `at` may set records aside. If not, it keeps its
     /// log as it is, and asks again.
-    pub(in crate::shard) async fn may_set_aside(&self, at: usize) -> bool {
-        let (directory, now_ns) = (&self.log_directories()[at], || self.env().monotonic_ns());
+    pub(in crate::shard) async fn may_grow(&self, at: usize) -> bool {
+        let (directory, now_ns) =
+            (&self.context.directories()[at], || self.context.env().monotonic_ns());
         if directory.over_budget_ns.get().is_some_and(|ns| now_ns() < ns + SET_ASIDE_RECHECK_NS) {
             return false;
         }
-        let is_over = self.set_aside_usage(at).await.is_some_and(SetAsideUsage::is_over_budget);
+        let is_over = self.usage(at).await.is_some_and(SetAsideUsage::is_over_budget);
         if directory.over_budget_ns.replace(is_over.then(now_ns)).is_none() && is_over {
             crate::notice!(
                 error: "millrace: the set-aside records in {} exceed millrace.set.aside.max.bytes, \
@@ -29,10 +41,10 @@ impl<E: Env> Shard<E> {
     }
 
     /// Measures what all shards have set aside in the log directory `at`, if it can be read.
-    pub async fn set_aside_usage(&self, at: usize) -> Option<SetAsideUsage> {
-        let directory = self.log_directories().get(at)?;
+    pub(in crate::shard) async fn usage(&self, at: usize) -> Option<SetAsideUsage> {
+        let directory = self.context.directories().get(at)?;
         let (disk, path) = (&directory.disk, &directory.path);
-        let max_bytes = match self.image().config().set_aside_max_bytes() {
+        let max_bytes = match self.context.image().config().set_aside_max_bytes() {
             Some(bytes) => bytes,
             None => disk.space(path).await.ok()?.total_bytes / SET_ASIDE_SHARE,
         };

@@ -7,35 +7,30 @@
 
 use std::path::Path;
 
+use super::{
+    Directories,
+    identity::{self, Found},
+};
 use crate::{
     error::{Error, Result},
     io::{Disk, Env},
     limits::STRAYS_NAMED_MAX,
     log::{delete_directory, inspect::partition_named, stray_name},
     meta::Image,
-    shard::{
-        Shard,
-        directories::identity::{self, Found},
-    },
     types::{PartitionIndex, TopicId, TopicPartition},
 };
 
 /// Whether `name` is a partition's directory that no partition of `image` would have. Those of
 /// partitions that there are their owners look at.
-pub(in crate::shard) fn is_unclaimed(image: &Image, name: &str) -> bool {
+pub(super) fn is_unclaimed(image: &Image, name: &str) -> bool {
     let Some((topic, index)) = partition_named(name) else { return false };
     image.topic(topic).and_then(|topic| topic.partition(PartitionIndex(index))).is_none()
 }
 
-impl<E: Env> Shard<E> {
+impl<E: Env> Directories<E> {
     /// Puts the directory `name` out of the way of the partition of that name: it is `topic`'s.
-    pub(in crate::shard) async fn set_aside(
-        &self,
-        at: usize,
-        name: &str,
-        topic: TopicId,
-    ) -> Result<()> {
-        let directory = &self.log_directories()[at];
+    pub(super) async fn set_aside(&self, at: usize, name: &str, topic: TopicId) -> Result<()> {
+        let directory = &self.context.directories()[at];
         let path = directory.path.join(name);
         if self.is_deleted(topic) {
             return self.delete_stray(at, &path).await;
@@ -51,25 +46,21 @@ impl<E: Env> Shard<E> {
     }
 
     fn is_deleted(&self, topic: TopicId) -> bool {
-        let image = self.image();
+        let image = self.context.image().clone();
         image.is_replicated() && image.has_deleted(topic)
     }
 
     async fn delete_stray(&self, at: usize, path: &Path) -> Result<()> {
-        let deleted = delete_directory(&self.log_directories()[at].volume, path).await;
+        let deleted = delete_directory(&self.context.directories()[at].volume, path).await;
         deleted.map_err(|error| Error::from_io(&path.display().to_string(), &error))
     }
 
     /// Gives the partition `name` the directory back that was set aside, if there is one; one that
     /// it has moved from only where there is no other. Returns whether it did.
-    pub(in crate::shard) async fn take_back(
-        &self,
-        name: &str,
-        partition: TopicPartition,
-    ) -> Result<bool> {
+    pub(super) async fn take_back(&self, name: &str, partition: TopicPartition) -> Result<bool> {
         let aside = stray_name(name, partition.topic);
         let mut location = None;
-        for (at, directory) in self.log_directories().iter().enumerate() {
+        for (at, directory) in self.context.directories().iter().enumerate() {
             if !self.may_lie_in(at, partition) {
                 continue;
             }
@@ -83,7 +74,7 @@ impl<E: Env> Shard<E> {
             }
         }
         let Some(at) = location else { return Ok(false) };
-        let directory = &self.log_directories()[at];
+        let directory = &self.context.directories()[at];
         let (path, aside) = (directory.path.join(name), directory.path.join(&aside));
         self.clear_destination(at, name, partition).await?;
         rename(&directory.disk, &aside, &path).await?;
@@ -95,7 +86,7 @@ impl<E: Env> Shard<E> {
     /// Sets aside what topics have left, among `names` in a log directory, that the image does not
     /// know: a deletion that ended between its record and the renaming of the directories. One
     /// line for all.
-    pub(in crate::shard) async fn set_strays_aside(&self, at: usize, names: Vec<String>) {
+    pub(super) async fn set_strays_aside(&self, at: usize, names: Vec<String>) {
         let strays = self.move_strays(at, names).await;
         if strays.is_empty() {
             return;
@@ -106,13 +97,13 @@ impl<E: Env> Shard<E> {
         crate::notice!(
             "millrace: {}: {} partition directories belong to no known topic and were renamed to \
              end in -stray: {named}{more}; see `millrace log set-aside`",
-            self.log_directories()[at].path.display(),
+            self.context.directories()[at].path.display(),
             strays.len()
         );
     }
 
     async fn move_strays(&self, at: usize, names: Vec<String>) -> Vec<String> {
-        let (directory, image) = (&self.log_directories()[at], self.image());
+        let (directory, image) = (&self.context.directories()[at], self.context.image().clone());
         let mut strays = Vec::new();
         for name in names.into_iter().filter(|name| is_unclaimed(&image, name)) {
             let path = directory.path.join(&name);

@@ -17,11 +17,11 @@ use crate::{
 
 impl<E: Env> Events<E> for Shard<E> {
     fn found_fault(&self, id: TopicPartition, kind: FaultKind) {
-        self.raise_fault(id, kind);
+        self.faults().inspect(|faults| faults.raise(id, kind));
     }
 
     fn found_corruption(&self, partition: &Partition<E>, error: &Error) {
-        self.report_damage(partition, error);
+        self.faults().inspect(|faults| faults.report_damage(partition, error));
     }
 
     fn leadership_ended(&self, id: TopicPartition) {

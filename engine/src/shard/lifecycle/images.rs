@@ -26,6 +26,7 @@ use crate::{
     meta::{Image, Topic},
     shard::{
         Shard,
+        directories::leftovers::Leftover,
         lifecycle::{
             moving::Move,
             progress::Progress,
@@ -126,9 +127,9 @@ impl<E: Env> Shard<E> {
             match next {
                 None => break,
                 Some(Work::Reopen) => self.reopen().await,
-                Some(Work::Repair) => self.repair_all().await,
+                Some(Work::Repair) => self.repairer().repair_all().await,
                 Some(Work::Restart(id, epoch, start)) => {
-                    Box::pin(self.restart_leader(id, epoch, start)).await;
+                    Box::pin(self.repairer().restart_leader(id, epoch, start)).await;
                 }
                 Some(Work::Switch(moving)) => self.switch(&moving).await,
                 Some(Work::Image(image)) => {
@@ -209,7 +210,33 @@ impl<E: Env> Shard<E> {
         self.inner.partitions.deleted_topics().note(topic.name.clone(), next_producer_id);
         for partition in self.owned(topic) {
             self.give_up(topic, partition).await;
-            self.repair_all().await;
+            self.repairer().repair_all().await;
+        }
+    }
+
+    /// Takes a partition that has left this node off the table. Its directories are deleted if the
+    /// node has seen the request, and else kept.
+    async fn give_up(&self, topic: &Topic, partition: TopicPartition) {
+        self.inner.partitions.halt_if_closed().await;
+        let (leftovers, leftover) = (&self.inner.leftovers, Leftover::new(topic, partition));
+        let (image, replicator) = (self.image(), self.inner.replicator.get());
+        let is_requested = !image.is_replicated()
+            || image.has_deleted(topic.id)
+            || (image.has_unassigned(partition)
+                && !replicator.is_some_and(|it| it.refusals().may_be_last_copy(partition)));
+        if let Some(found) = self.inner.partitions.remove(partition) {
+            self.end_coordinator(partition);
+            found.retire();
+            if is_requested {
+                return leftovers.delete_open(&leftover, &found.log()).await;
+            }
+            found.log().stop().await;
+            leftovers.keep_unassigned(found.directory(), &leftover).await;
+        } else if self.inner.unopened.holds(partition) {
+            self.inner.unopened.forget(partition);
+            if is_requested {
+                leftovers.delete_unopened(&leftover).await;
+            }
         }
     }
 
@@ -236,7 +263,7 @@ impl<E: Env> Shard<E> {
                     let opened = shard.open_or_note(&topic, partition).await;
                     outcome = outcome.and(tolerate_corruption(opened));
                     if !shard.is_starting() {
-                        shard.repair_all().await;
+                        shard.repairer().repair_all().await;
                     }
                 }
                 slot.fulfil(outcome);
@@ -256,7 +283,7 @@ impl<E: Env> Shard<E> {
             if !self.hosts(topic, partition) {
                 if !self.is_starting() {
                     self.give_up(topic, partition).await;
-                    self.repair_all().await;
+                    self.repairer().repair_all().await;
                 }
                 continue;
             }
@@ -286,23 +313,6 @@ impl<E: Env> Shard<E> {
         let own =
             settings::of_topic(&topic.config, i64::try_from(expiration_ms).unwrap_or(i64::MAX));
         settings::in_state(own, self.image().mirror_state(topic.id))
-    }
-
-    /// The log directory of a partition that is not open; it is begun in one if it is nowhere.
-    pub(in crate::shard) async fn locate(
-        &self,
-        topic: &Topic,
-        partition: TopicPartition,
-    ) -> Result<usize> {
-        let name = format!("{}-{}", topic.name, partition.partition.0);
-        if self.is_missing_replica(partition) {
-            self.refuse_missing_replica(&name, partition)?;
-        }
-        let at = self.directory_of(&name, partition).await?;
-        if self.inner.unopened.holds(partition) {
-            self.sync_names(at, &name).await?;
-        }
-        Ok(at)
     }
 
     /// Opens a partition's log in the log directory `at`, and serves it from then on.
@@ -384,7 +394,7 @@ impl<E: Env> Shard<E> {
         }
         let retired = || applied.retired.everywhere(applied.retired.own());
         while race(retired(), self.env().sleep(HEARTBEAT_INTERVAL)).await.is_none() {
-            self.repair_all().await;
+            self.repairer().repair_all().await;
         }
     }
 }

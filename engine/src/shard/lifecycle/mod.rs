@@ -2,7 +2,6 @@
 //!
 //! All changes to the partition table run one at a time, from the queue in `images`.
 
-pub(super) mod deletion;
 mod events;
 pub(super) mod images;
 pub(super) mod moving;

@@ -6,16 +6,48 @@
 //! error is never retried ([`Error::is_final`]): data that a failed fsync lost may look durable the
 //! next time.
 
+use std::rc::Rc;
+
+use super::repair::{Opener, Repairer};
 use crate::{
     error::{Error, Kind, Result},
-    io::{Env, race},
+    io::{Env, link::LocalFuture, race},
     limits::REOPEN_ROUND,
     meta::Topic,
     shard::{Shard, lifecycle::images::Work, partition::events::FaultKind},
     types::TopicPartition,
 };
 
+impl<E: Env> Opener for Shard<E> {
+    fn open_repaired<'a>(
+        &'a self,
+        topic: &'a Topic,
+        id: TopicPartition,
+        at: Result<usize>,
+    ) -> LocalFuture<'a, ()> {
+        Box::pin(async move {
+            if let Err(error) = self.open_in_or_note(topic, id, at).await {
+                self.report_unopened(&error);
+            }
+        })
+    }
+}
+
 impl<E: Env> Shard<E> {
+    /// The shard does not store the repairer, because its opener refers back to the shard.
+    pub(super) fn repairer(&self) -> Repairer<E> {
+        let inner = &self.inner;
+        Repairer::new(
+            inner.context.clone(),
+            inner.partitions.clone(),
+            inner.unopened.clone(),
+            inner.directories.clone(),
+            inner.set_aside.clone(),
+            inner.replicator.get().map(|it| it.repairs().clone()),
+            Rc::new(self.clone()),
+        )
+    }
+
     /// Opens a partition, or notes that it could not be opened.
     pub(in crate::shard) async fn open_or_note(
         &self,
@@ -24,8 +56,9 @@ impl<E: Env> Shard<E> {
     ) -> Result<()> {
         self.inner.partitions.halt_if_closed().await;
         // Recovery does not read sealed segments, so a log that was found corrupt may well open.
-        self.set_unopened_aside(partition).await;
-        let directory = self.locate(topic, partition).await;
+        self.repairer().set_unopened_aside(partition).await;
+        let name = format!("{}-{}", topic.name, partition.partition.0);
+        let directory = self.inner.directories.locate(&name, partition, self.faults()).await;
         self.open_in_or_note(topic, partition, directory).await
     }
 
@@ -44,7 +77,7 @@ impl<E: Env> Shard<E> {
         match &opened {
             Ok(()) => self.inner.unopened.forget(partition),
             Err(error) => {
-                self.raise_fault(partition, FaultKind::Offline);
+                self.faults().inspect(|faults| faults.raise(partition, FaultKind::Offline));
                 let noted_before = self.inner.unopened.note(partition, error);
                 if error.kind() == Kind::Corrupt && !noted_before {
                     let name = format!("{}-{}", topic.name, partition.partition.0);
@@ -70,7 +103,7 @@ impl<E: Env> Shard<E> {
     /// Has the partitions that could not be opened, or deleted, tried again after a pause.
     pub(in crate::shard) fn reopen_later(&self) {
         let unopened = &self.inner.unopened;
-        if !unopened.has_retries() && self.has_nothing_to_delete() {
+        if !unopened.has_retries() && self.inner.leftovers.has_nothing_to_delete() {
             return;
         }
         let Some(pause) = unopened.schedule_round() else { return };
@@ -87,7 +120,8 @@ impl<E: Env> Shard<E> {
     pub(in crate::shard) async fn reopen(&self) {
         let unopened = &self.inner.unopened;
         unopened.begin_round();
-        let given_up = self.give_up_again().await + self.clear_again().await;
+        let given_up =
+            self.inner.leftovers.give_up_again().await + self.inner.leftovers.clear_again().await;
         let image = self.image();
         let (mut opened, mut failed) = (0, Vec::new());
         for _ in 0..REOPEN_ROUND {

@@ -7,29 +7,70 @@ use std::rc::Rc;
 
 use crate::{
     error::{Error, Kind, Result},
-    io::{Disk, Env},
+    io::{Disk, Env, link::LocalFuture},
     log::{Log, corrupt_name, resumption},
     meta::Topic,
     shard::{
-        Shard, directories::strays::rename, failure::Failure, lifecycle::images::Work,
-        partition::Partition, replication::repair::RepairKind, sync::join::Join,
+        context::Context,
+        directories::{Directories, set_aside::SetAside, strays::rename},
+        failure::Failure,
+        partition::{Partition, table::Table, unopened::Unopened},
+        replication::repair::{RepairKind, Repairs},
+        sync::join::Join,
     },
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
-impl<E: Env> Shard<E> {
+/// Puts a repaired partition back on the table.
+pub(super) trait Opener {
+    /// Opens the partition in the log directory `at`, or takes it offline with that error.
+    fn open_repaired<'a>(
+        &'a self,
+        topic: &'a Topic,
+        id: TopicPartition,
+        at: Result<usize>,
+    ) -> LocalFuture<'a, ()>;
+}
+
+/// Changes the files of logs that need a repair.
+#[derive(Clone)]
+pub(super) struct Repairer<E: Env> {
+    context: Rc<Context<E>>,
+    partitions: Rc<Table<E>>,
+    unopened: Rc<Unopened>,
+    directories: Rc<Directories<E>>,
+    set_aside: Rc<SetAside<E>>,
+    /// A single node has no followers, and therefore no schedule.
+    schedule: Option<Rc<Repairs<E>>>,
+    opener: Rc<dyn Opener>,
+}
+
+impl<E: Env> Repairer<E> {
+    pub(super) fn new(
+        context: Rc<Context<E>>,
+        partitions: Rc<Table<E>>,
+        unopened: Rc<Unopened>,
+        directories: Rc<Directories<E>>,
+        set_aside: Rc<SetAside<E>>,
+        schedule: Option<Rc<Repairs<E>>>,
+        opener: Rc<dyn Opener>,
+    ) -> Self {
+        Self { context, partitions, unopened, directories, set_aside, schedule, opener }
+    }
+
     /// Carries out all repairs that wait, several at a time.
     pub(super) async fn repair_all(&self) {
+        let Some(schedule) = &self.schedule else { return };
         loop {
-            let round = self.next_repairs();
+            let round = schedule.next_round();
             if round.is_empty() {
                 return;
             }
             let join = Join::new(round.len());
             for (index, id) in round.into_iter().enumerate() {
-                let (shard, slot) = (self.clone(), join.slot(index));
-                self.env().spawn(async move {
-                    Box::pin(shard.repair(id)).await;
+                let (repairer, schedule, slot) = (self.clone(), schedule.clone(), join.slot(index));
+                self.context.env().spawn(async move {
+                    Box::pin(repairer.repair(&schedule, id)).await;
                     slot.fulfil(());
                 });
             }
@@ -37,34 +78,34 @@ impl<E: Env> Shard<E> {
         }
     }
 
-    async fn repair(&self, id: TopicPartition) {
+    async fn repair(&self, schedule: &Repairs<E>, id: TopicPartition) {
         // Measuring takes time, so it comes before the check of the leader epoch.
-        let at = self.find(id).filter(|it| self.sets_aside(it)).map(|it| it.directory());
+        let at =
+            self.partitions.find(id).filter(|it| schedule.sets_aside(it)).map(|it| it.directory());
         let is_allowed = match at {
-            Some(at) => self.may_set_aside(at).await,
+            Some(at) => self.set_aside.may_grow(at).await,
             None => true,
         };
-        if let Some(kind) = self.take_repair(id).filter(|_| is_allowed) {
-            self.find(id)
+        if let Some(kind) = schedule.take(id).filter(|_| is_allowed) {
+            self.partitions
+                .find(id)
                 .filter(|it| self.can_repair(it, kind))
-                .inspect(|it| self.report_repair(it, kind));
-            self.replace_log(id, kind, self.must_keep_records(id)).await;
+                .inspect(|it| schedule.report(it, kind));
+            self.replace_log(id, kind, schedule.must_keep_records(id)).await;
         }
     }
 
-    /// Has the log of a leader that waits for the bucket started again at `start`.
-    pub(in crate::shard) fn restart_from_bucket(&self, partition: &Partition<E>, start: Offset) {
-        self.queue_work(Work::Restart(partition.id, partition.epoch(), start));
-    }
-
+    /// Starts the log of a leader that waits for the bucket again at `start`.
     pub(super) async fn restart_leader(
         &self,
         id: TopicPartition,
         epoch: LeaderEpoch,
         start: Offset,
     ) {
-        let partition =
-            self.find(id).filter(|it| it.epoch() == epoch && it.tier().gate().is_closed());
+        let partition = self
+            .partitions
+            .find(id)
+            .filter(|it| it.epoch() == epoch && it.tier().gate().is_closed());
         let Some(partition) = partition.filter(|it| it.tier().gate().is_restart_prepared(start))
         else {
             return;
@@ -74,22 +115,11 @@ impl<E: Env> Shard<E> {
             crate::notice!(
                 "millrace: the log of {} lacks records of the bucket, and starts again from there; \
                  its own records are set aside",
-                self.name_of(id)
+                self.context.name_of(id)
             );
         }
         drop(partition);
         self.replace_log(id, RepairKind::Restart(start), keeps_records).await;
-    }
-
-    /// Lets a leader serve whose log agrees with the bucket.
-    pub(in crate::shard) fn serve_reconciled(&self, partition: &Rc<Partition<E>>) {
-        let (was_held, image) = (partition.tier().gate().open(), self.image());
-        let is_open = self.find(partition.id).is_some_and(|it| Rc::ptr_eq(&it, partition));
-        match image.topic_by_id(partition.id.topic).filter(|_| is_open) {
-            Some(_) if partition.is_replicated() => self.retake_role(partition),
-            Some(topic) if was_held => self.begin_coordinator(topic, partition.id),
-            _ => {}
-        }
     }
 
     /// Compaction or retention may have passed a truncation point since it was chosen. The follower
@@ -98,12 +128,13 @@ impl<E: Env> Shard<E> {
         let log = partition.log();
         let is_blocked = matches!(kind, RepairKind::Truncate(to)
             if log.is_compacting() || !log.truncation_points().contains(&to));
-        !is_blocked && !self.is_stopping()
+        !is_blocked && !self.context.stop().is_fired()
     }
 
     async fn replace_log(&self, id: TopicPartition, kind: RepairKind, keeps_records: bool) {
-        let image = self.image();
-        let Some((topic, partition)) = image.topic_by_id(id.topic).zip(self.find(id)) else {
+        let image = self.context.image().clone();
+        let Some((topic, partition)) = image.topic_by_id(id.topic).zip(self.partitions.find(id))
+        else {
             return;
         };
         if !self.can_repair(&partition, kind) {
@@ -116,12 +147,12 @@ impl<E: Env> Shard<E> {
             }
             RepairKind::Truncate(_) | RepairKind::Rebuild => (partition.log(), None),
         };
-        self.inner.partitions.remove(id);
+        self.partitions.remove(id);
         partition.retire();
-        let (at, name) = (partition.directory(), self.name_of(id));
+        let (at, name) = (partition.directory(), self.context.name_of(id));
         drop(partition);
         let repair = self.repair_files(topic, id, &log, kind, keeps_records, snapshot);
-        let repaired = self.inner.partitions.change_log(Box::pin(repair)).await;
+        let repaired = self.partitions.change_log(Box::pin(repair)).await;
         let directory = match repaired {
             Ok(moved_to) => Ok(moved_to.unwrap_or(at)),
             // The old log has stopped, and its files are as a crash would leave them.
@@ -133,12 +164,10 @@ impl<E: Env> Shard<E> {
             // What is on disk is unknown, and the old log may still write there.
             Err(error) => Err(Error::until_restart(format!("cannot repair {name}: {error}"))),
         };
-        if kind == RepairKind::Rebuild {
-            self.replica_rebuilt(id);
+        if let Some(schedule) = self.schedule.as_ref().filter(|_| kind == RepairKind::Rebuild) {
+            schedule.faults().clear(id);
         }
-        if let Err(error) = self.open_in_or_note(topic, id, directory).await {
-            self.report_unopened(&error);
-        }
+        self.opener.open_repaired(topic, id, directory).await;
     }
 
     /// Returns the log directory of the new log, if there is one.
@@ -162,10 +191,12 @@ impl<E: Env> Shard<E> {
             RepairKind::Restart(start) => log.delete().await.map(|()| start)?,
             RepairKind::Rebuild => log.set_aside().await.map(|()| Offset(0))?,
         };
-        let at = self.locate(topic, id).await?;
-        let directory = &self.log_directories()[at];
+        let name = format!("{}-{}", topic.name, id.partition.0);
+        let faults = self.schedule.as_deref().map(Repairs::faults);
+        let at = self.directories.locate(&name, id, faults).await?;
+        let directory = &self.context.directories()[at];
         for (file, bytes) in resumption(start, snapshot).into_iter().filter(|_| start > Offset(0)) {
-            let path = directory.path.join(format!("{}-{}", topic.name, id.partition.0)).join(file);
+            let path = directory.path.join(&name).join(file);
             let written = directory.disk.write_file(&path, &bytes).await;
             written.map_err(|error| Error::from_io(&path.display().to_string(), &error))?;
         }
@@ -175,18 +206,19 @@ impl<E: Env> Shard<E> {
     /// Sets aside a replica that is too corrupt to open, once it is not electable and another
     /// replica leads. The next attempt to open it then starts an empty log.
     pub(super) async fn set_unopened_aside(&self, id: TopicPartition) {
-        let is_corrupt = self.inner.unopened.failure(id) == Some(Failure::Corrupt);
-        if !is_corrupt || !self.is_replaceable(id) {
+        let Some(schedule) = &self.schedule else { return };
+        let is_corrupt = self.unopened.failure(id) == Some(Failure::Corrupt);
+        if !is_corrupt || !schedule.is_replaceable(id) {
             return;
         }
-        assert!(self.find(id).is_none(), "no open log uses the directory");
-        let name = self.name_of(id);
-        for (at, directory) in self.log_directories().iter().enumerate() {
+        assert!(self.partitions.find(id).is_none(), "no open log uses the directory");
+        let name = self.context.name_of(id);
+        for (at, directory) in self.context.directories().iter().enumerate() {
             let is_here = directory.disk.file_length(&directory.path.join(&name)).await.is_ok();
-            if !is_here || !self.may_set_aside(at).await || !self.is_replaceable(id) {
+            if !is_here || !self.set_aside.may_grow(at).await || !schedule.is_replaceable(id) {
                 continue;
             }
-            let aside = directory.path.join(corrupt_name(&name, self.env().next_u64()));
+            let aside = directory.path.join(corrupt_name(&name, self.context.env().next_u64()));
             // An error leaves the replica offline.
             if rename(&directory.disk, &directory.path.join(&name), &aside).await.is_ok() {
                 crate::notice!(

@@ -344,7 +344,7 @@ impl<E: Env> Downstream<E> {
             let Some(partition) = feed.partition() else { continue };
             let batches = partition.log().read_cold(read).await.unwrap_or_else(|error| {
                 if error.kind() == Kind::Corrupt {
-                    self.shard.report_damage(&partition, &error);
+                    self.shard.replicator().faults.report_damage(&partition, &error);
                 }
                 Chain::new()
             });

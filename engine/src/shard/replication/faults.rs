@@ -7,9 +7,11 @@
 //! A missing directory stays missing while its partition has no leader. An empty one in its place
 //! would look like a log that has come back, for example on a volume that was not mounted.
 
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
-use super::{ControllerRequests, Loss, TableChanges, hosted, repair::RepairKind};
+use super::{
+    ControllerRequests, Loss, NewestImage, hosted, log_reports::LogReports, proofs::Proofs,
+};
 use crate::{
     error::{Error, Kind, Result},
     io::Env,
@@ -18,8 +20,8 @@ use crate::{
     peer::control::{LOG_REPORT_LEVEL, PartitionAction, ReportedLog},
     planted::{AnyBug, is_planted},
     shard::{
-        Shard,
-        partition::{Partition, events::FaultKind},
+        context::Context,
+        partition::{Partition, events::FaultKind, table::Table},
     },
     types::{LeaderEpoch, NodeId, TopicPartition},
 };
@@ -89,16 +91,43 @@ fn lost_end(image: &Image, topic: &Topic) -> FaultKind {
     }
 }
 
+/// What the faulty replicas need, now that the controller knows of them.
+pub(super) struct Remedies<E: Env> {
+    /// The corrupt logs that can be copied from their leaders.
+    pub(super) to_rebuild: Vec<Rc<Partition<E>>>,
+    /// Whether a missing directory may now be created.
+    pub(super) must_create: bool,
+}
+
 /// The faults of one shard's replicas.
-#[derive(Default)]
-pub(super) struct Faults {
+pub(in crate::shard) struct Faults<E: Env> {
+    context: Rc<Context<E>>,
+    partitions: Rc<Table<E>>,
+    image: NewestImage,
+    proofs: Rc<Proofs>,
     known: RefCell<BTreeMap<TopicPartition, Fault>>,
     /// Replicas that an election could choose at the start, and that have not been found yet.
     /// Each has the fault that its absence would be.
     expected: RefCell<BTreeMap<TopicPartition, FaultKind>>,
 }
 
-impl Faults {
+impl<E: Env> Faults<E> {
+    pub(super) fn new(
+        context: Rc<Context<E>>,
+        partitions: Rc<Table<E>>,
+        image: NewestImage,
+        proofs: Rc<Proofs>,
+    ) -> Self {
+        Self {
+            context,
+            partitions,
+            image,
+            proofs,
+            known: RefCell::default(),
+            expected: RefCell::default(),
+        }
+    }
+
     pub(super) fn has(&self, id: TopicPartition) -> bool {
         self.known.borrow().contains_key(&id)
     }
@@ -112,21 +141,20 @@ impl Faults {
         self.expected.borrow_mut().remove(&id);
     }
 
-    pub(super) fn clear(&self, id: TopicPartition) {
+    pub(in crate::shard) fn clear(&self, id: TopicPartition) {
         self.known.borrow_mut().remove(&id);
     }
-}
 
-impl<E: Env> Shard<E> {
     /// Notes which replicas must be on disk, and which may have lost records.
     pub(in crate::shard) async fn expect_replicas(
         &self,
+        mut loss: Loss,
+        owned: impl Fn(&Topic) -> Vec<TopicPartition>,
         was_never_created: impl Fn(TopicPartition) -> bool,
     ) {
-        let (replicator, image) = (self.replicator(), self.image());
-        let mut loss = replicator.options.history.loss;
+        let image = self.context.image().clone();
         let is_old_copy = loss == Loss::Any;
-        if is_old_copy && self.id().0 == 0 {
+        if is_old_copy && self.context.id().0 == 0 {
             crate::notice!(
                 "millrace: log.dirs are from an earlier run or another node, so their replicas \
                  lead only after they have caught up, or if no other replica has more committed \
@@ -134,7 +162,7 @@ impl<E: Env> Shard<E> {
             );
         }
         let ending = if loss == Loss::None { Interruption::Kill } else { Interruption::PowerCut };
-        for directory in self.log_directories() {
+        for directory in self.context.directories() {
             directory.volume.hold_replicas(ending);
             match LossMarker::find(&directory.disk, &directory.path).await {
                 Some(LossMarker::Any) => loss = Loss::Any,
@@ -146,18 +174,18 @@ impl<E: Env> Shard<E> {
         for topic in image.topics() {
             let is_stale =
                 loss == Loss::Any || (loss == Loss::Unflushed && topic.config.flush_messages > 1);
-            for id in self.owned(topic) {
+            for id in owned(topic) {
                 let Some(state) = hosted(&image, id) else { continue };
                 let is_awaited = state.leader == NO_LEADER && state.emptied.contains(&own);
                 if state.is_electable(own) || is_awaited {
                     let is_new = !is_awaited && was_never_created(id);
                     let kind = if is_new { FaultKind::Uncreated } else { FaultKind::Missing };
-                    replicator.faults.expected.borrow_mut().insert(id, kind);
+                    self.expected.borrow_mut().insert(id, kind);
                 }
                 if state.is_electable(own) && is_stale {
                     let kind =
                         if is_old_copy { FaultKind::OldCopy } else { lost_end(&image, topic) };
-                    self.raise_fault(id, kind);
+                    self.raise(id, kind);
                 }
             }
         }
@@ -165,23 +193,17 @@ impl<E: Env> Shard<E> {
 
     /// Whether a replica's directory was missing at the start and must not be created yet. It is
     /// not opened either if it appears, because it may be half copied or lack its journal.
-    pub(in crate::shard) fn is_missing_replica(&self, id: TopicPartition) -> bool {
-        let fault =
-            self.inner.replicator.get().and_then(|it| it.faults.known.borrow().get(&id).copied());
-        fault.is_some_and(|fault| fault.kind == FaultKind::Missing)
+    pub(in crate::shard) fn is_missing(&self, id: TopicPartition) -> bool {
+        self.known.borrow().get(&id).is_some_and(|fault| fault.kind == FaultKind::Missing)
     }
 
     /// Refuses to create the directory of a replica that the controller takes for complete.
-    pub(in crate::shard) fn refuse_missing_replica(
-        &self,
-        name: &str,
-        id: TopicPartition,
-    ) -> Result<()> {
-        let replicator =
-            self.inner.replicator.get().filter(|_| !is_planted(AnyBug::TrustMissingReplica));
-        let kind = replicator.and_then(|it| it.faults.expected.borrow().get(&id).copied());
-        let Some(kind) = kind else { return Ok(()) };
-        self.raise_fault(id, kind);
+    pub(in crate::shard) fn refuse_missing(&self, name: &str, id: TopicPartition) -> Result<()> {
+        let kind = self.expected.borrow().get(&id).copied();
+        let Some(kind) = kind.filter(|_| !is_planted(AnyBug::TrustMissingReplica)) else {
+            return Ok(());
+        };
+        self.raise(id, kind);
         let text = format!(
             "{name} is not in log.dirs, and is created empty once the partition has a leader; if \
              its volume is not mounted, mount it and restart the broker"
@@ -189,18 +211,17 @@ impl<E: Env> Shard<E> {
         Err(Error::new(Kind::Retry, text))
     }
 
-    /// Notes a fault of a replica, and ends its role. It does nothing on a single node.
-    pub(in crate::shard) fn raise_fault(&self, id: TopicPartition, kind: FaultKind) {
-        let Some(replicator) = self.inner.replicator.get() else { return };
-        let image = replicator.image();
+    /// Notes a fault of a replica, and ends its role.
+    pub(in crate::shard) fn raise(&self, id: TopicPartition, kind: FaultKind) {
+        let image = self.image.get();
         let Some(state) = hosted(&image, id) else { return };
-        let mut known = replicator.faults.known.borrow_mut();
+        let mut known = self.known.borrow_mut();
         let is_new = !known.contains_key(&id);
         let epoch = state.leader_epoch;
         known.entry(id).or_insert(Fault::new(kind, epoch)).add(kind, epoch);
         drop(known);
-        replicator.proofs.withdraw(id);
-        if let Some(partition) = self.find(id).filter(|_| is_new) {
+        self.proofs.withdraw(id);
+        if let Some(partition) = self.partitions.find(id).filter(|_| is_new) {
             partition.resign();
         }
     }
@@ -208,21 +229,24 @@ impl<E: Env> Shard<E> {
     /// A read has found corruption in the log of `partition`.
     pub(in crate::shard) fn report_damage(&self, partition: &Partition<E>, error: &Error) {
         // A read of a log that has been truncated since may fail without any corruption.
-        let is_served = self.find(partition.id).is_some_and(|it| std::ptr::eq(&*it, partition));
-        let Some(replicator) = self.inner.replicator.get().filter(|_| is_served) else { return };
-        if !replicator.faults.has(partition.id) {
-            let name = self.name_of(partition.id);
+        let is_served =
+            self.partitions.find(partition.id).is_some_and(|it| std::ptr::eq(&*it, partition));
+        if !is_served {
+            return;
+        }
+        if !self.has(partition.id) {
+            let name = self.context.name_of(partition.id);
             crate::notice!(error: "millrace: {name} will be rebuilt if another replica is in \
                                    sync: {error}");
         }
-        self.raise_fault(partition.id, FaultKind::Damaged);
+        self.raise(partition.id, FaultKind::Damaged);
     }
 
     /// Raises the faults that only a log that was just opened shows.
     pub(super) fn check_recovered_log(&self, partition: &Partition<E>) {
-        let (log, image) = (partition.log(), self.replicator().image());
+        let (log, image) = (partition.log(), self.image.get());
         if let Some(topic) = image.topic_by_id(partition.id.topic).filter(|_| log.is_suspect()) {
-            self.raise_fault(partition.id, lost_end(&image, topic));
+            self.raise(partition.id, lost_end(&image, topic));
         }
         if hosted(&image, partition.id).is_some_and(|it| log.latest_epoch() > Some(it.leader_epoch))
         {
@@ -235,19 +259,24 @@ impl<E: Env> Shard<E> {
         let log = partition.log();
         if log.may_have_lost_its_end() {
             let kind = if log.is_corrupt() { FaultKind::Damaged } else { FaultKind::Offline };
-            self.raise_fault(partition.id, kind);
+            self.raise(partition.id, kind);
         }
     }
 
-    /// Reports the faults that the controller does not know, and repairs the others.
-    pub(super) fn check_faults(&self, image: &Image, requests: &mut ControllerRequests) {
-        let (faults, own) = (&self.replicator().faults, image.node_id());
-        let mut must_create = false;
-        let known = faults.known.borrow().clone();
+    /// Reports the faults that the controller does not know, and clears those that are over.
+    pub(super) fn review(
+        &self,
+        image: &Image,
+        log_reports: &LogReports,
+        requests: &mut ControllerRequests,
+    ) -> Remedies<E> {
+        let own = image.node_id();
+        let mut remedies = Remedies { to_rebuild: Vec::new(), must_create: false };
+        let known = self.known.borrow().clone();
         for (id, fault) in known {
             let Some(state) = hosted(image, id) else {
-                faults.mark_found(id);
-                faults.clear(id);
+                self.mark_found(id);
+                self.clear(id);
                 continue;
             };
             if fault.is_unreported(state, own) {
@@ -256,57 +285,41 @@ impl<E: Env> Shard<E> {
             }
             if fault.loss == Some(FaultKind::Truncated) {
                 // A fault that outlasts the election must not ask for another one.
-                faults.known.borrow_mut().insert(id, Fault { loss: None, ..fault });
+                self.known.borrow_mut().insert(id, Fault { loss: None, ..fault });
             }
             let has_other_leader = state.leader != own && state.leader != NO_LEADER;
-            match (fault.kind, self.find(id)) {
+            match (fault.kind, self.partitions.find(id)) {
                 (FaultKind::Missing, _) if state.leader == NO_LEADER => {
-                    self.replicator().log_reports.add(image, id, ReportedLog::Missing);
+                    log_reports.add(image, id, ReportedLog::Missing);
                 }
                 (FaultKind::Missing | FaultKind::Uncreated, _) => {
-                    faults.mark_found(id);
-                    faults.clear(id);
-                    must_create = true;
+                    self.mark_found(id);
+                    self.clear(id);
+                    remedies.must_create = true;
                 }
                 (FaultKind::Damaged, Some(it)) if has_other_leader && !state.is_electable(own) => {
-                    self.schedule_repair(&it, RepairKind::Rebuild);
+                    remedies.to_rebuild.push(it);
                 }
                 (kind, Some(it))
                     if kind < FaultKind::Damaged && !it.log().may_have_lost_its_end() =>
                 {
-                    faults.clear(id);
+                    self.clear(id);
                 }
-                _ => self.replicator().log_reports.add(image, id, ReportedLog::Unusable),
+                _ => log_reports.add(image, id, ReportedLog::Unusable),
             }
         }
-        if must_create {
-            self.queue_reopening();
-        }
+        remedies
     }
 
-    /// Completes when the controller knows of every fault, so that the broker may be unfenced.
-    pub async fn faults_reported(&self) {
-        let Some(replicator) = self.inner.replicator.get() else { return };
-        let is_pending = || {
-            let (image, known) = (replicator.image(), replicator.faults.known.borrow());
-            known.iter().any(|(id, fault)| {
-                hosted(&image, *id).is_some_and(|state| {
-                    let awaits_creation = fault.kind == FaultKind::Uncreated
-                        || (fault.kind == FaultKind::Missing && state.leader != NO_LEADER);
-                    awaits_creation || fault.is_unreported(state, image.node_id())
-                })
+    /// Whether the controller does not know of a fault yet, or a directory is still to be created.
+    pub(super) fn are_pending(&self) -> bool {
+        let image = self.image.get();
+        self.known.borrow().iter().any(|(id, fault)| {
+            hosted(&image, *id).is_some_and(|state| {
+                let awaits_creation = fault.kind == FaultKind::Uncreated
+                    || (fault.kind == FaultKind::Missing && state.leader != NO_LEADER);
+                awaits_creation || fault.is_unreported(state, image.node_id())
             })
-        };
-        while is_pending() {
-            self.env().sleep(Duration::from_millis(20)).await;
-        }
-        // With these reports, the change that unfences the broker can also elect it.
-        let report =
-            || self.tell_controller(&self.inner.partitions.all(), 0, ControllerRequests::default());
-        report();
-        while replicator.tail_checks.delays_a_report(self.env().monotonic_ns()) {
-            self.env().sleep(Duration::from_millis(20)).await;
-        }
-        report();
+        })
     }
 }

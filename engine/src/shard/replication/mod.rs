@@ -18,7 +18,7 @@
 
 mod calls;
 mod downstream;
-mod faults;
+pub(super) mod faults;
 mod feed;
 mod log_reports;
 mod proofs;
@@ -41,13 +41,20 @@ use std::{
 
 pub use self::vitals::Vitals;
 use self::{
-    downstream::Downstream, faults::Faults, log_reports::LogReports, proofs::Proofs,
-    refusals::Refusals, repair::Repair, tail_checks::TailChecks, throttles::Throttles,
+    downstream::Downstream,
+    faults::Faults,
+    log_reports::LogReports,
+    proofs::Proofs,
+    refusals::Refusals,
+    repair::{RepairKind, Repairs},
+    tail_checks::TailChecks,
+    throttles::Throttles,
     upstream::Upstream,
 };
 use super::{
     Shard,
-    partition::{Partition, events::FaultKind, role::Outflow},
+    context::Context,
+    partition::{Partition, events::FaultKind, role::Outflow, table::Table},
 };
 use crate::{
     io::{
@@ -129,12 +136,21 @@ pub(super) trait TableChanges {
 /// The peer address of a broker, and the number of one of its shards.
 type LeaderShard = (String, u16);
 
+/// The newest image that has arrived, which the shard may not have applied yet. Clones share it.
+#[derive(Clone)]
+struct NewestImage(Rc<RefCell<Arc<Image>>>);
+
+impl NewestImage {
+    fn get(&self) -> Arc<Image> {
+        self.0.borrow().clone()
+    }
+}
+
 /// The replication state of one shard.
 pub(super) struct Replicator<E: Env> {
     options: Replication,
     vitals: Vitals,
-    /// The newest image that has arrived, which the shard may not have applied yet.
-    image: RefCell<Arc<Image>>,
+    image: NewestImage,
     /// Those of that image.
     throttles: RefCell<Throttles>,
     /// Whether consumers may fetch from followers, which then need each new high watermark at once.
@@ -142,12 +158,12 @@ pub(super) struct Replicator<E: Env> {
     upstreams: RefCell<BTreeMap<LeaderShard, Rc<Upstream<E>>>>,
     downstreams: RefCell<Vec<Rc<Downstream<E>>>>,
     last_session: Cell<u64>,
-    faults: Faults,
+    faults: Rc<Faults<E>>,
     log_reports: LogReports,
-    tail_checks: TailChecks,
-    proofs: Proofs,
-    refusals: Refusals,
-    repairs: RefCell<BTreeMap<TopicPartition, Repair>>,
+    tail_checks: Rc<TailChecks<E>>,
+    proofs: Rc<Proofs>,
+    refusals: Refusals<E>,
+    repairs: Rc<Repairs<E>>,
     /// Replicas that the image of this version has removed. Their logs are about to be deleted.
     removed: RefCell<BTreeMap<TopicPartition, u64>>,
     /// When this shard saw each broker being fenced last, by the monotonic clock.
@@ -155,29 +171,50 @@ pub(super) struct Replicator<E: Env> {
 }
 
 impl<E: Env> Replicator<E> {
-    pub(super) fn new(options: Replication, vitals: Vitals, image: Arc<Image>) -> Self {
+    pub(super) fn new(
+        options: Replication,
+        vitals: Vitals,
+        context: &Rc<Context<E>>,
+        table: &Rc<Table<E>>,
+    ) -> Self {
+        let image = context.image().clone();
+        let (newest, proofs) =
+            (NewestImage(Rc::new(image.clone().into())), Rc::<Proofs>::default());
+        let faults =
+            Rc::new(Faults::new(context.clone(), table.clone(), newest.clone(), proofs.clone()));
+        let tail_checks =
+            TailChecks::new(context.clone(), table.clone(), newest.clone(), faults.clone());
+        let repairs = Repairs::new(context.clone(), newest.clone(), proofs.clone(), faults.clone());
         Self {
             options,
             vitals,
             throttles: RefCell::new(Throttles::of(&image)),
             serves_from_followers: image.config().cluster.serves_from_followers,
-            image: RefCell::new(image),
+            image: newest.clone(),
             upstreams: RefCell::default(),
             downstreams: RefCell::default(),
             last_session: Cell::new(0),
-            faults: Faults::default(),
+            faults,
             log_reports: LogReports::default(),
-            tail_checks: TailChecks::default(),
-            proofs: Proofs::default(),
-            refusals: Refusals::default(),
-            repairs: RefCell::default(),
+            tail_checks: Rc::new(tail_checks),
+            proofs,
+            refusals: Refusals::new(context.clone(), table.clone(), newest),
+            repairs: Rc::new(repairs),
             removed: RefCell::default(),
             fenced_ns: RefCell::default(),
         }
     }
 
     fn image(&self) -> Arc<Image> {
-        self.image.borrow().clone()
+        self.image.get()
+    }
+
+    pub(super) fn repairs(&self) -> &Rc<Repairs<E>> {
+        &self.repairs
+    }
+
+    pub(super) fn refusals(&self) -> &Refusals<E> {
+        &self.refusals
     }
 
     /// The bytes per second that a follower may be sent. One that commits wait for is not
@@ -205,10 +242,31 @@ impl<E: Env> Shard<E> {
         self.inner.replicator.get().expect("only a cluster member replicates")
     }
 
-    /// Whether the cluster last saw this node with these log directories.
-    pub(super) fn has_known_disks(&self) -> bool {
-        let history = self.inner.replicator.get().map(|it| it.options.history);
-        history.is_some_and(|it| it.is_known_to_cluster && it.loss != Loss::Any)
+    /// The faults of this shard's replicas. A single node has none.
+    pub(super) fn faults(&self) -> Option<&Faults<E>> {
+        self.inner.replicator.get().map(|it| &*it.faults)
+    }
+
+    /// Completes when the controller knows of every fault, so that the broker may be unfenced.
+    pub async fn faults_reported(&self) {
+        let Some(replicator) = self.inner.replicator.get() else { return };
+        while replicator.faults.are_pending() {
+            self.env().sleep(Duration::from_millis(20)).await;
+        }
+        // With these reports, the change that unfences the broker can also elect it.
+        let report =
+            || self.tell_controller(&self.inner.partitions.all(), 0, ControllerRequests::default());
+        report();
+        while replicator.tail_checks.delays_a_report(self.env().monotonic_ns()) {
+            self.env().sleep(Duration::from_millis(20)).await;
+        }
+        report();
+    }
+
+    /// How many of this shard's replicas refuse to drop committed records that their leader lacks.
+    #[must_use]
+    pub fn diverged_replicas(&self) -> usize {
+        self.inner.replicator.get().map_or(0, |it| it.refusals.count())
     }
 
     /// What the control thread watches of this shard; `None` on a single node.
@@ -221,7 +279,7 @@ impl<E: Env> Shard<E> {
     #[must_use]
     pub fn is_sick(&self) -> bool {
         let replicator = self.inner.replicator.get();
-        replicator.is_some_and(|it| !it.vitals.may_lead(it.image.borrow().version()))
+        replicator.is_some_and(|it| !it.vitals.may_lead(it.image.0.borrow().version()))
     }
 
     /// Whether consumers may fetch from followers (KIP-392).
@@ -232,14 +290,14 @@ impl<E: Env> Shard<E> {
 
     /// Whether the newest metadata has this node's replica of `id` in the ISR.
     pub(in crate::shard) fn is_in_sync(&self, id: TopicPartition) -> bool {
-        let image = self.replicator().image.borrow();
+        let image = self.replicator().image.0.borrow();
         hosted(&image, id).is_some_and(|state| state.isr.contains(&image.node_id()))
     }
 
     /// Gives the open replicas the roles that a new image assigns.
     pub(super) fn follow_image(&self, image: &Arc<Image>) {
         if let Some(replicator) = self.inner.replicator.get() {
-            let before = replicator.image.replace(image.clone());
+            let before = replicator.image.0.replace(image.clone());
             assert!(image.version() >= before.version(), "roles never follow older metadata");
             let is_fenced = |node: &NodeId| image.broker(*node).is_some_and(|it| it.is_fenced);
             let fenced = before.unfenced_brokers().into_iter().filter(is_fenced);
@@ -310,7 +368,7 @@ impl<E: Env> Shard<E> {
         let (partitions, mut lag_ms) = (self.inner.partitions.all(), 0);
         replicator.vitals.tick();
         for partition in &partitions {
-            self.check_log(partition);
+            replicator.faults.check_log(partition);
             if partition.leads() && self.is_sick() {
                 partition.resign();
             }
@@ -342,7 +400,7 @@ impl<E: Env> Shard<E> {
                 crate::notice!(
                     "millrace: handing {name} over, because its disk is full or stalled"
                 );
-                self.raise_fault(partition.id, FaultKind::Stale);
+                replicator.faults.raise(partition.id, FaultKind::Stale);
             } else if let Some(proposal) = proposal.flatten() {
                 let isr = proposal.followers.iter().map(|(node, it)| (node.0, *it)).collect();
                 let partition_epoch = proposal.partition_epoch;
@@ -363,7 +421,13 @@ impl<E: Env> Shard<E> {
         mut requests: ControllerRequests,
     ) {
         let (replicator, image) = (self.replicator(), self.replicator().image());
-        self.check_faults(&image, &mut requests);
+        let remedies = replicator.faults.review(&image, &replicator.log_reports, &mut requests);
+        for partition in &remedies.to_rebuild {
+            replicator.repairs.schedule(partition, RepairKind::Rebuild, self);
+        }
+        if remedies.must_create {
+            self.queue_reopening();
+        }
         let idle = open.iter().filter(|it| !it.leads() && it.subscription().is_none());
         for partition in idle.filter(|it| !replicator.faults.has(it.id)) {
             let id = partition.id;
@@ -372,7 +436,7 @@ impl<E: Env> Shard<E> {
             };
             // No other replica copies the tail of an only one.
             let is_intact = if state.replicas.len() > 1 {
-                self.has_intact_tail(partition)
+                replicator.tail_checks.has_intact_tail(partition)
             } else {
                 Some(false)
             };

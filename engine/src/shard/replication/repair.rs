@@ -2,13 +2,15 @@
 //!
 //! They are carried out in the queue of changes to the partition table.
 
-use super::{TableChanges, hosted};
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
+
+use super::{NewestImage, TableChanges, faults::Faults, hosted, proofs::Proofs};
 use crate::{
     io::Env,
     limits::REPAIRS_AT_ONCE,
     meta::NO_LEADER,
     shard::{
-        Shard,
+        context::Context,
         partition::{Partition, events::FaultKind},
     },
     types::{LeaderEpoch, Offset, TopicPartition},
@@ -28,68 +30,87 @@ pub(in crate::shard) enum RepairKind {
 
 /// A repair, and the leader epoch in which it was decided. Another leader may decide otherwise.
 #[derive(Clone, Copy)]
-pub(super) struct Repair(RepairKind, LeaderEpoch);
+struct Repair(RepairKind, LeaderEpoch);
 
-impl<E: Env> Shard<E> {
-    pub(super) fn schedule_repair(&self, partition: &Partition<E>, kind: RepairKind) {
-        let (replicator, id, offsets) =
-            (self.replicator(), partition.id, partition.log().offsets());
+/// The repairs that one shard's followers wait for.
+pub(in crate::shard) struct Repairs<E: Env> {
+    context: Rc<Context<E>>,
+    image: NewestImage,
+    proofs: Rc<Proofs>,
+    faults: Rc<Faults<E>>,
+    scheduled: RefCell<BTreeMap<TopicPartition, Repair>>,
+}
+
+impl<E: Env> Repairs<E> {
+    pub(super) fn new(
+        context: Rc<Context<E>>,
+        image: NewestImage,
+        proofs: Rc<Proofs>,
+        faults: Rc<Faults<E>>,
+    ) -> Self {
+        Self { context, image, proofs, faults, scheduled: RefCell::default() }
+    }
+
+    pub(in crate::shard) fn faults(&self) -> &Faults<E> {
+        &self.faults
+    }
+
+    pub(super) fn has(&self, id: TopicPartition) -> bool {
+        self.scheduled.borrow().contains_key(&id)
+    }
+
+    /// Ends a follower's role, and has `queue` carry out the repair.
+    pub(in crate::shard) fn schedule(
+        &self,
+        partition: &Partition<E>,
+        kind: RepairKind,
+        queue: &impl TableChanges,
+    ) {
+        let (id, offsets) = (partition.id, partition.log().offsets());
         if let RepairKind::Truncate(to) = kind {
             assert!(to < offsets.log_end(), "a truncation removes records");
         }
-        let image = replicator.image();
+        let image = self.image.get();
         let Some(state) = hosted(&image, id) else { return };
         partition.resign();
         assert!(!partition.leads(), "a log that awaits its repair takes no writes");
         let discards =
             matches!(kind, RepairKind::Restart(_)) && offsets.log_start() < offsets.log_end();
         if discards && state.is_electable(image.node_id()) {
-            return self.raise_fault(id, FaultKind::Stale);
+            return self.faults.raise(id, FaultKind::Stale);
         }
         if let RepairKind::Restart(start) = kind
             && partition.tier().gate().defers_restart(start)
         {
             return;
         }
-        let mut repairs = replicator.repairs.borrow_mut();
+        let mut repairs = self.scheduled.borrow_mut();
         if repairs.is_empty() {
-            self.queue_repairs();
+            queue.queue_repairs();
         }
         repairs.insert(id, Repair(kind, state.leader_epoch));
     }
 
-    /// Goes on with the restart of a follower that has waited for the bucket.
-    pub(in crate::shard) fn restart_follower(&self, partition: &Partition<E>, start: Offset) {
-        self.schedule_repair(partition, RepairKind::Restart(start));
-    }
-
     /// The partitions of the next round of repairs.
-    pub(in crate::shard) fn next_repairs(&self) -> Vec<TopicPartition> {
-        let Some(replicator) = self.inner.replicator.get() else { return Vec::new() };
-        replicator.repairs.borrow().keys().take(REPAIRS_AT_ONCE).copied().collect()
+    pub(in crate::shard) fn next_round(&self) -> Vec<TopicPartition> {
+        self.scheduled.borrow().keys().take(REPAIRS_AT_ONCE).copied().collect()
     }
 
     /// Whether the scheduled repair of `partition` adds to the set-aside records.
     pub(in crate::shard) fn sets_aside(&self, partition: &Partition<E>) -> bool {
-        let repair = self.replicator().repairs.borrow().get(&partition.id).copied();
+        let repair = self.scheduled.borrow().get(&partition.id).copied();
         repair.is_some_and(|it| it.0 == RepairKind::Rebuild || self.must_keep_records(partition.id))
     }
 
     /// Takes the repair of `id` off the schedule. It is `None` if its leader epoch has ended.
-    pub(in crate::shard) fn take_repair(&self, id: TopicPartition) -> Option<RepairKind> {
-        let replicator = self.replicator();
-        let Repair(kind, epoch) = replicator.repairs.borrow_mut().remove(&id)?;
-        hosted(&replicator.image(), id).is_some_and(|it| it.leader_epoch == epoch).then_some(kind)
-    }
-
-    /// Forgets the fault of a replica whose corrupt log has been set aside.
-    pub(in crate::shard) fn replica_rebuilt(&self, id: TopicPartition) {
-        self.replicator().faults.clear(id);
+    pub(in crate::shard) fn take(&self, id: TopicPartition) -> Option<RepairKind> {
+        let Repair(kind, epoch) = self.scheduled.borrow_mut().remove(&id)?;
+        hosted(&self.image.get(), id).is_some_and(|it| it.leader_epoch == epoch).then_some(kind)
     }
 
     /// Whether this node's replica is not electable and another replica leads.
     pub(in crate::shard) fn is_replaceable(&self, id: TopicPartition) -> bool {
-        let Some(image) = self.inner.replicator.get().map(|it| it.image()) else { return false };
+        let image = self.image.get();
         let own = image.node_id();
         hosted(&image, id)
             .is_some_and(|it| !it.is_electable(own) && it.leader != own && it.leader != NO_LEADER)
@@ -97,14 +118,13 @@ impl<E: Env> Shard<E> {
 
     /// Whether the records that a follower's repair removes may be the last copy of committed ones.
     pub(in crate::shard) fn must_keep_records(&self, id: TopicPartition) -> bool {
-        self.replicator().proofs.is_unproven(id)
+        self.proofs.is_unproven(id)
     }
 
-    pub(in crate::shard) fn report_repair(&self, partition: &Partition<E>, kind: RepairKind) {
-        let (name, log) = (self.name_of(partition.id), partition.log());
+    pub(in crate::shard) fn report(&self, partition: &Partition<E>, kind: RepairKind) {
+        let (name, log) = (self.context.name_of(partition.id), partition.log());
         let (start, end) = (log.offsets().log_start(), log.offsets().log_end());
-        let unclean_epoch =
-            hosted(&self.replicator().image(), partition.id).and_then(|it| it.unclean_epoch);
+        let unclean_epoch = hosted(&self.image.get(), partition.id).and_then(|it| it.unclean_epoch);
         let (from, last) =
             (if let RepairKind::Truncate(to) = kind { to } else { start }, end.plus(-1));
         let is_kept = self.must_keep_records(partition.id);

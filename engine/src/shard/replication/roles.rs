@@ -43,8 +43,8 @@ impl<E: Env> Shard<E> {
     /// Gives a replica that was just opened its role.
     pub(in crate::shard) fn replica_opened(&self, partition: &Rc<Partition<E>>) {
         self.replicator().faults.mark_found(partition.id);
-        self.check_recovered_log(partition);
-        self.check_log(partition);
+        self.replicator().faults.check_recovered_log(partition);
+        self.replicator().faults.check_log(partition);
         self.update_role(partition, &self.replicator().image());
     }
 
@@ -64,7 +64,7 @@ impl<E: Env> Shard<E> {
         let incarnation = image.broker(own).map(|broker| broker.incarnation);
         let is_available = incarnation == Some(replicator.options.incarnation)
             && !replicator.removed.borrow().contains_key(&id)
-            && !replicator.repairs.borrow().contains_key(&id);
+            && !replicator.repairs.has(id);
         let Some(state) = hosted(image, id).filter(|_| is_available) else {
             return partition.resign();
         };

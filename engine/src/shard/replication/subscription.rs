@@ -157,14 +157,18 @@ impl<E: Env> Subscription<E> {
                 self.leader_since.set(Some(LeaderEpoch(epoch)))
             }
             ToFollower::Restart { log_start, .. } => {
-                if !shard.refuses_to_restart(&partition, Offset(log_start)) {
+                if !shard.replicator().refusals.refuses_to_restart(&partition, Offset(log_start)) {
                     self.restart(shard, &partition, Offset(log_start));
                 }
             }
             ToFollower::Truncate { epoch, end, log_start, .. } => {
                 let own_end = log.epoch_end(LeaderEpoch(epoch)).map(|(_, end)| end);
                 let kept_end = own_end.unwrap_or_default().min(Offset(end));
-                if shard.refuses_to_drop(&partition, kept_end.max(Offset(log_start))) {
+                if shard
+                    .replicator()
+                    .refusals
+                    .refuses_to_drop(&partition, kept_end.max(Offset(log_start)))
+                {
                     return;
                 }
                 shard.replicator().proofs.judge_tail(
@@ -175,7 +179,11 @@ impl<E: Env> Subscription<E> {
                 let point =
                     replica::truncation_point(Offset(end), own_end, log.truncation_points());
                 let restart = RepairKind::Restart(Offset(log_start));
-                shard.schedule_repair(&partition, point.map_or(restart, RepairKind::Truncate));
+                shard.replicator().repairs.schedule(
+                    &partition,
+                    point.map_or(restart, RepairKind::Truncate),
+                    shard,
+                );
             }
             ToFollower::Records { high_watermark, log_start, .. } => {
                 self.unappended.borrow_mut().push_back(batches);
@@ -199,7 +207,7 @@ impl<E: Env> Subscription<E> {
     fn restart(&self, shard: &Shard<E>, partition: &Partition<E>, start: Offset) {
         let replicator = shard.replicator();
         replicator.proofs.judge_log(&replicator.image(), partition, start, self.leader_since.get());
-        shard.schedule_repair(partition, RepairKind::Restart(start));
+        shard.replicator().repairs.schedule(partition, RepairKind::Restart(start), shard);
     }
 
     fn accept(self: &Rc<Self>, shard: &Shard<E>, compacted_end: Offset) {

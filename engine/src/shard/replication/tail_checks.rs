@@ -8,10 +8,11 @@ use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, VecDeque},
     ops::Range,
+    rc::Rc,
     time::Duration,
 };
 
-use super::hosted;
+use super::{NewestImage, faults::Faults, hosted};
 use crate::{
     batch::end_of,
     error::Kind,
@@ -19,7 +20,10 @@ use crate::{
     limits::{REPLICATION_READ_BYTES, TAIL_CHECK_WAIT},
     log::Read,
     meta::{Image, NO_LEADER},
-    shard::{Shard, partition::Partition},
+    shard::{
+        context::Context,
+        partition::{Partition, table::Table},
+    },
     types::{Offset, TopicPartition},
 };
 
@@ -48,14 +52,27 @@ struct Unread {
 }
 
 /// The checks of one shard, which reads one tail at a time.
-#[derive(Default)]
-pub(super) struct TailChecks {
+pub(super) struct TailChecks<E: Env> {
+    context: Rc<Context<E>>,
+    partitions: Rc<Table<E>>,
+    image: NewestImage,
+    faults: Rc<Faults<E>>,
     checks: RefCell<BTreeMap<TopicPartition, Check>>,
     queue: RefCell<VecDeque<Unread>>,
     is_reading: Cell<bool>,
 }
 
-impl TailChecks {
+impl<E: Env> TailChecks<E> {
+    pub(super) fn new(
+        context: Rc<Context<E>>,
+        partitions: Rc<Table<E>>,
+        image: NewestImage,
+        faults: Rc<Faults<E>>,
+    ) -> Self {
+        let (checks, queue, is_reading) = Default::default();
+        Self { context, partitions, image, faults, checks, queue, is_reading }
+    }
+
     /// Drops the checks of partitions that have a leader again.
     pub(super) fn retain_leaderless(&self, image: &Image) {
         let is_leaderless = |id| hosted(image, id).is_some_and(|it| it.leader == NO_LEADER);
@@ -75,45 +92,44 @@ impl TailChecks {
     fn is_wanted(&self, id: TopicPartition, tail: &Range<Offset>) -> bool {
         self.checks.borrow().get(&id).is_some_and(|check| check.tail == *tail)
     }
-}
 
-impl<E: Env> Shard<E> {
     /// Whether a leaderless replica's records above its high watermark have been read without an
     /// error. The first call starts that read, and the result is `None` until it ends.
-    pub(super) fn has_intact_tail(&self, partition: &Partition<E>) -> Option<bool> {
-        let (offsets, all) = (partition.log().offsets(), &self.replicator().tail_checks);
+    pub(super) fn has_intact_tail(self: &Rc<Self>, partition: &Partition<E>) -> Option<bool> {
+        let offsets = partition.log().offsets();
         let tail = offsets.high_watermark().max(offsets.log_start())..offsets.ack_end();
         if tail.is_empty() {
             return Some(true);
         }
-        if !all.is_wanted(partition.id, &tail) {
+        if !self.is_wanted(partition.id, &tail) {
             let unread = Unread { id: partition.id, tail: tail.clone(), from: tail.start };
-            all.queue.borrow_mut().push_back(unread);
-            let check = Check { tail, started_ns: self.env().monotonic_ns(), is_intact: None };
-            all.checks.borrow_mut().insert(partition.id, check);
-            if !all.is_reading.replace(true) {
-                self.env().spawn(self.clone().read_tails());
+            self.queue.borrow_mut().push_back(unread);
+            let check =
+                Check { tail, started_ns: self.context.env().monotonic_ns(), is_intact: None };
+            self.checks.borrow_mut().insert(partition.id, check);
+            if !self.is_reading.replace(true) {
+                self.context.env().spawn(self.clone().read_tails());
             }
         }
-        all.checks.borrow().get(&partition.id)?.is_intact
+        self.checks.borrow().get(&partition.id)?.is_intact
     }
 
-    async fn read_tails(self) {
-        let all = &self.replicator().tail_checks;
-        let next = || all.queue.borrow_mut().pop_front();
+    async fn read_tails(self: Rc<Self>) {
+        let next = || self.queue.borrow_mut().pop_front();
         while let Some(Unread { id, tail, from }) = next() {
             let reached = self.read_tail(id, &tail, from).await;
             if let Some(from) = reached.filter(|it| *it < tail.end) {
                 // Its next batch may never fit into the buffers, so the other tails go first.
-                all.queue.borrow_mut().push_back(Unread { id, tail, from });
-                self.env().sleep(BUFFER_RETRY).await;
+                self.queue.borrow_mut().push_back(Unread { id, tail, from });
+                self.context.env().sleep(BUFFER_RETRY).await;
                 continue;
             }
-            if let Some(check) = all.checks.borrow_mut().get_mut(&id).filter(|it| it.tail == tail) {
+            if let Some(check) = self.checks.borrow_mut().get_mut(&id).filter(|it| it.tail == tail)
+            {
                 check.is_intact = Some(reached.is_some());
             }
         }
-        all.is_reading.set(false);
+        self.is_reading.set(false);
     }
 
     /// Reads until the end of the tail or until no buffer is free, and returns the offset that it
@@ -124,9 +140,9 @@ impl<E: Env> Shard<E> {
         tail: &Range<Offset>,
         mut from: Offset,
     ) -> Option<Offset> {
-        let is_wanted = || self.replicator().tail_checks.is_wanted(id, tail);
+        let is_wanted = || self.is_wanted(id, tail);
         while from < tail.end {
-            let partition = self.find(id).filter(|_| is_wanted())?;
+            let partition = self.partitions.find(id).filter(|_| is_wanted())?;
             let log = partition.log();
             let read = match log.read_tail(from, REPLICATION_READ_BYTES, tail.end) {
                 Read::Ready(batches) => Ok(batches),
@@ -141,11 +157,11 @@ impl<E: Env> Shard<E> {
                 && is_wanted()
                 && self.is_electable(id)
             {
-                self.report_damage(&partition, error);
+                self.faults.report_damage(&partition, error);
             }
             // A result without batches is a gap that compaction has left.
             from = end_of(&read.ok()?).unwrap_or(tail.end);
-            self.env().yield_now().await;
+            self.context.env().yield_now().await;
         }
         Some(from)
     }
@@ -153,7 +169,7 @@ impl<E: Env> Shard<E> {
     /// Only such a replica is disqualified for its tail. Any other may be the best one left for an
     /// unclean election, which prefers an empty log to one that is reported as corrupt.
     fn is_electable(&self, id: TopicPartition) -> bool {
-        let image = self.replicator().image();
+        let image = self.image.get();
         hosted(&image, id).is_some_and(|state| state.is_electable(image.node_id()))
     }
 }

@@ -1,7 +1,7 @@
 //! Startup of a shard: builds its state, opens its partitions and starts its mailbox.
 
 use std::{
-    cell::{Cell, OnceCell, RefCell},
+    cell::{Cell, OnceCell},
     rc::Rc,
 };
 
@@ -13,12 +13,13 @@ use crate::{
         api::connections::Connections,
         context::Context,
         delivery::Deliveries,
+        directories::{Directories, leftovers::Leftovers, set_aside::SetAside},
         groups,
         lifecycle::{images::Applied, moving::Moves},
         messaging::{message::ShardMessage, outlet::Outlet, postbox::Postbox},
         partition::{table::Table, unopened::Unopened},
         quotas::Accounts,
-        replication::{Replication, Replicator, Vitals},
+        replication::{Loss, Replication, Replicator, Vitals},
         transactions,
     },
     types::ShardId,
@@ -50,7 +51,7 @@ impl<E: Env> Shard<E> {
         match replication {
             Some(replication) => Box::pin(shard.open_replicated(replication)).await,
             None => {
-                shard.read_partition_list().await;
+                shard.inner.directories.list().read(|id| shard.owner(id) == shard.id()).await;
                 shard.open_partitions().await;
                 shard.env().spawn(shard.clone().run_unstall());
             }
@@ -64,11 +65,16 @@ impl<E: Env> Shard<E> {
         directories.iter().for_each(|it| it.volume.keep_headroom());
         let disks = directories.iter().map(|it| (it.path.clone(), it.disk.metering().meter()));
         let vitals = Vitals::new(self.id(), disks.collect());
-        self.inner.replicator.get_or_init(|| Replicator::new(replication, vitals, self.image()));
+        let (inner, history) = (&self.inner, replication.history);
+        let replicator = Replicator::new(replication, vitals, &inner.context, &inner.partitions);
+        let faults = inner.replicator.get_or_init(|| replicator).repairs().faults();
         #[cfg(feature = "fake-io")]
         self.end_with_its_tasks();
-        self.read_partition_list().await;
-        self.expect_replicas(|id| self.has_known_disks() && self.is_unlisted(id)).await;
+        let list = inner.directories.list();
+        list.read(|id| self.owner(id) == self.id()).await;
+        let has_known_disks = history.is_known_to_cluster && history.loss != Loss::Any;
+        let is_new = |id| has_known_disks && list.is_unlisted(id);
+        faults.expect_replicas(history.loss, |topic| self.owned(topic).collect(), is_new).await;
         self.open_partitions().await;
         self.env().spawn(self.clone().run_unstall());
         self.env().spawn(self.clone().run_replication());
@@ -109,7 +115,7 @@ impl<E: Env> Shard<E> {
             self.report_unopened(&error);
         }
         if self.id() == ShardId(0) {
-            self.clear_directories().await;
+            self.inner.leftovers.clear_directories().await;
         }
         self.reopen_later();
     }
@@ -125,6 +131,9 @@ impl<E: Env> Shard<E> {
         let partitions = Table::new(context.clone());
         let unopened = Rc::new(Unopened::new(setup.offline));
         let deliveries = Deliveries::new(context.clone(), partitions.clone(), unopened.clone());
+        let directories = Rc::new(Directories::new(context.clone(), unopened.clone()));
+        let leftovers = Leftovers::new(context.clone(), directories.clone());
+        let set_aside = Rc::new(SetAside::new(context.clone()));
         let inner = Inner {
             count,
             partitions,
@@ -135,11 +144,11 @@ impl<E: Env> Shard<E> {
             transactions: transactions::Coordinators::default(),
             deliveries,
             replicator: OnceCell::new(),
-            partition_list: RefCell::default(),
-            previous_run: Cell::new(0),
+            directories,
+            leftovers,
+            set_aside,
             applied: Applied::new(id, count),
             moves: Moves::default(),
-            leftovers: RefCell::default(),
             recovered: Cell::default(),
             connections: Connections::default(),
             drained: Drained::new(count),

@@ -37,7 +37,7 @@ fn world() -> World {
 }
 
 /// The place of the answer to a call.
-type Place = Rc<RefCell<Option<Outcome>>>;
+type Place = Rc<std::cell::RefCell<Option<Outcome>>>;
 
 /// Calls the group's coordinator, without waiting for its answer.
 fn begin(world: &World, call: Call) -> Place {

@@ -221,7 +221,9 @@ fn a_partition_in_two_directories_is_told_by_their_names() {
     assert_eq!(shard.absence(partition(ORDERS, 0)), failure::Failure::Corrupt);
     let found = node.sim.block_on(async move {
         shard
-            .directory_of("orders-0", partition(ORDERS, 0))
+            .inner
+            .directories
+            .locate("orders-0", partition(ORDERS, 0), None)
             .await
             .map_err(|error| error.to_string())
     });
@@ -421,6 +423,6 @@ fn what_an_earlier_process_deleted_goes_once_there_are_descriptors() {
         node.disk(1).heal();
         node.pass(60);
         assert_eq!(node.names(1).len(), usize::from(stays));
-        assert!(shard.has_nothing_to_delete());
+        assert!(shard.inner.leftovers.has_nothing_to_delete());
     }
 }

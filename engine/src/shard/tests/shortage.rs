@@ -2,7 +2,6 @@
 //! becomes of deleted topics.
 
 use super::{
-    deletion::Leftover,
     images::Work,
     join::{Answers, Join},
     *,
@@ -15,6 +14,7 @@ use crate::{
         fake::{FakeEnv, FaultPoint, Sim, lone_mesh},
     },
     meta::{Command, NewTopic, Record, State, TopicRef},
+    shard::directories::leftovers::Leftover,
     types::{NodeId, Offset},
 };
 
@@ -218,12 +218,12 @@ fn deletions_are_tried_again_in_rounds_in_which_each_has_its_turn() {
     for index in (1..=count).chain(1..=count) {
         let index = PartitionIndex(i32::try_from(index).expect("few"));
         let partition = TopicPartition { topic: ORDERS, partition: index };
-        world.shard.inner.leftovers.borrow_mut().keep(Leftover::new(&topic, partition));
+        world.shard.inner.leftovers.retries().keep(Leftover::new(&topic, partition));
     }
-    assert_eq!(world.shard.inner.leftovers.borrow().len(), count, "each once");
+    assert_eq!(world.shard.inner.leftovers.retries().len(), count, "each once");
     let round = || {
         let shard = world.shard.clone();
-        world.sim.block_on(async move { shard.give_up_again().await })
+        world.sim.block_on(async move { shard.inner.leftovers.give_up_again().await })
     };
     world.sim.disk().fail_until_healed(FaultPoint::Other, libc::EMFILE);
     assert_eq!(round(), 0);
@@ -249,7 +249,7 @@ fn a_deleted_topic_that_was_never_opened_goes_once_there_are_descriptors() {
     world.sim.disk().heal();
     world.pass(60);
     assert_eq!(world.names(), Vec::<String>::new());
-    assert!(world.shard.inner.leftovers.borrow().len() == 0);
+    assert!(world.shard.inner.leftovers.retries().len() == 0);
 }
 
 /// The same when the log was open and its directory could not be renamed; and the next topic of the

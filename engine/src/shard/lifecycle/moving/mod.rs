@@ -229,7 +229,7 @@ impl<E: Env> Shard<E> {
         let directory = &self.log_directories()[moving.to];
         // Its topic may have been deleted, and the partition not yet.
         let name = self.inner.context.directory_name(moving.partition).ok_or_else(over)?;
-        self.clear_destination(moving.to, &name, moving.partition).await?;
+        self.inner.directories.clear_destination(moving.to, &name, moving.partition).await?;
         let dir = directory.path.join(moving.id.directory_of(&name));
         let begun = Rc::new(Transfer::begin(&partition.log(), &directory.volume, dir).await?);
         moving.transfer.replace(Some(begun.clone()));

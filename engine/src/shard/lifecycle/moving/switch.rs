@@ -129,7 +129,10 @@ impl<E: Env> Shard<E> {
     async fn complete(&self, handover: &Handover<'_, E>) -> Result<()> {
         let transfer = handover.moving.transfer.borrow().clone();
         transfer.expect("there is a copy by now").complete().await?;
-        self.clear_destination(handover.moving.to, &handover.name, handover.moving.partition).await
+        self.inner
+            .directories
+            .clear_destination(handover.moving.to, &handover.name, handover.moving.partition)
+            .await
     }
 
     /// Records that the copy counts and gives it the partition's name, or takes that back.
@@ -168,7 +171,7 @@ impl<E: Env> Shard<E> {
     async fn close_for_now(&self, handover: &Handover<'_, E>, error: &Error) {
         let id = handover.moving.partition;
         crate::notice!("millrace: cannot reopen partition {} for a move: {error}", handover.name);
-        self.raise_fault(id, FaultKind::Stale);
+        self.faults().inspect(|faults| faults.raise(id, FaultKind::Stale));
         self.inner.partitions.remove(id);
         self.end_coordinator(id);
         handover.partition.retire();
@@ -193,7 +196,10 @@ impl<E: Env> Shard<E> {
         match to.disk.sync_dir(&to.path).await {
             Ok(()) => {
                 let (at, path) = (handover.from, self.path_of(handover, handover.from));
-                self.leave_moved(&[Moved { at, path, to: handover.moving.id }]).await;
+                self.inner
+                    .directories
+                    .leave_moved(&[Moved { at, path, to: handover.moving.id }])
+                    .await;
             }
             Err(error) => crate::notice!(
                 "millrace: cannot fsync {} after a move: {error}; the old copy stays until the \
