@@ -1,4 +1,4 @@
-//! A broker works on each `millrace.executor`. `.ci/long glommio` runs all suites on glommio.
+//! A broker works on each `millrace.executor`. `.ci/long glommio` runs the I/O suites on glommio.
 
 use std::fs;
 

@@ -1,5 +1,5 @@
 //! Brokers, tools and the bench work under a seccomp filter that denies io_uring, as Docker's
-//! default profile does. `.ci/long epoll` runs all suites under that filter.
+//! default profile does. `.ci/long epoll` runs the I/O suites under that filter.
 
 use std::fs;
 
