@@ -3,18 +3,24 @@
 
 use std::{
     cell::{Cell, RefCell},
+    collections::BTreeMap,
     rc::Rc,
     time::Duration,
 };
 
 use super::runtime::Runtime;
-use crate::{limits::RECENTLY_HEARD, peer::control::Heartbeat};
+use crate::{
+    limits::{PEER_CONNECTIONS_MAX, RECENTLY_HEARD},
+    peer::control::Heartbeat,
+};
 
 /// The ID of the last caller of one kind, and when it called.
 type Last = Cell<Option<(i32, Duration)>>;
 
 pub(super) struct Callers {
     runtime: Rc<Runtime>,
+    /// When each incarnation last called.
+    incarnations: RefCell<BTreeMap<u64, Duration>>,
     member: Last,
     senior: Last,
     rival: RefCell<Option<Heartbeat>>,
@@ -24,6 +30,7 @@ impl Callers {
     pub(super) fn new(runtime: Rc<Runtime>) -> Self {
         Self {
             runtime,
+            incarnations: RefCell::default(),
             member: Last::default(),
             senior: Last::default(),
             rival: RefCell::default(),
@@ -34,6 +41,7 @@ impl Callers {
         if theirs.incarnation == own.incarnation || own.has_other_id_than(theirs) {
             return;
         }
+        self.note_incarnation(theirs.incarnation);
         let call = Some((theirs.node, self.runtime.now()));
         if theirs.log_end > 0 {
             self.member.set(call);
@@ -44,6 +52,21 @@ impl Callers {
         if own.is_rival_of(theirs) {
             self.rival.replace(Some(theirs.clone()));
         }
+    }
+
+    fn note_incarnation(&self, incarnation: u64) {
+        let (mut known, now) = (self.incarnations.borrow_mut(), self.runtime.now());
+        if !known.contains_key(&incarnation) {
+            known.retain(|_, at| now < *at + RECENTLY_HEARD);
+        }
+        if known.len() < PEER_CONNECTIONS_MAX {
+            known.insert(incarnation, now);
+        }
+    }
+
+    /// Whether the process that sent `theirs` also connects to this node.
+    pub(super) fn has_called(&self, theirs: &Heartbeat) -> bool {
+        self.incarnations.borrow().contains_key(&theirs.incarnation)
     }
 
     /// A caller that is in a cluster already.

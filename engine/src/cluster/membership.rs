@@ -3,9 +3,10 @@
 //! All nodes but the founder join as learners, and the controller promotes those with the
 //! controller role. A node repeats each request until the metadata shows its effect.
 
-use std::{collections::BTreeSet, mem::Discriminant, rc::Rc, time::Duration};
+use std::{mem::Discriminant, rc::Rc, time::Duration};
 
 use super::{
+    addresses::{self, Trust},
     founder::Founder,
     levels,
     quorum::{Quorum, QuorumView},
@@ -77,10 +78,19 @@ impl Membership {
         let brokers = image.iter().flat_map(|image| image.brokers()).filter(|_| watches_all);
         let members = view.members.iter().filter(|member| watches_all || member.is_voter);
         let referral = self.node.peers().referral();
-        let listed = options.member.seeds.iter().chain(self.node.first_voters()).chain(&referral);
-        let mut addresses: BTreeSet<&str> = listed.map(String::as_str).collect();
-        addresses.extend(members.flat_map(|it| [it.address.as_str(), it.stored_address.as_str()]));
-        addresses.extend(brokers.map(|broker| broker.peer_address.as_str()));
+        // The voters of `--initial-controllers` are stored too, and so are copied with the disks.
+        let founders = self.node.first_voters().iter().filter(|_| !self.node.has_been_online());
+        let listed = options.member.seeds.iter().chain(founders);
+        let listed: Vec<_> = listed.map(String::as_str).collect();
+        let voters = view.members.iter().filter(|member| member.is_voter);
+        let stored: Vec<_> = voters.map(|voter| voter.stored_address.as_str()).collect();
+        let mut addresses = addresses::of_voters(&listed, &stored);
+        addresses.extend(referral.as_deref().map(|address| (address, Trust::Always)));
+        let members = members.flat_map(|it| [&it.address, &it.stored_address]);
+        let brokers = brokers.map(|broker| &broker.peer_address);
+        for address in members.chain(brokers).chain(self.node.first_voters()) {
+            addresses.entry(address).or_default();
+        }
         self.node.peers().keep(&addresses);
     }
 

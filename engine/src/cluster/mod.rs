@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `runtime` | tasks, and a clock that stands still while the node is stalled |
 //! | `peers`, `server` | outgoing and incoming control links, and the failure detector |
+//! | `addresses` | which stored addresses still lead to this cluster |
 //! | `positions` | what other nodes know of the quorum's log, and whose log has diverged |
 //! | `metadata` | the replicated state machine |
 //! | `runs` | what the logs may have lost since the node was last online |
@@ -25,6 +26,7 @@
 //! | `controller_runs` | how a node without the broker role registers its runs |
 //! | `node` | the handle, which starts the tasks |
 
+mod addresses;
 mod callers;
 mod commands;
 mod controller;

@@ -7,13 +7,19 @@
 
 use std::{
     cell::{Cell, RefCell},
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     io,
     rc::Rc,
     time::Duration,
 };
 
-use super::{callers::Callers, outbox::Outbox, positions::Positions, runtime::Runtime};
+use super::{
+    addresses::{Addresses, Trust},
+    callers::Callers,
+    outbox::Outbox,
+    positions::Positions,
+    runtime::Runtime,
+};
 use crate::{
     io::{
         link::{Destination, Link, Network},
@@ -49,6 +55,8 @@ pub(super) struct Contact {
     pub(super) is_usable: bool,
     /// Whether its host refused the last connection.
     pub(super) is_refused: bool,
+    /// The incarnation that answers on the current connection, if it does not count as a peer.
+    pub(super) stranger: Option<u64>,
     /// When it last answered without an objection, or when it was first tried.
     pub(super) heard_at: Duration,
     /// Why the last connection failed or ended.
@@ -63,6 +71,7 @@ struct Peer {
     /// The Raft requests that wait, each with its response once that has come.
     calls: RefCell<BTreeMap<u64, Option<Option<RaftResponse>>>>,
     is_dropped: Cell<bool>,
+    trust: Cell<Trust>,
     /// How often the link was ended to try another address of its name.
     moves: Cell<usize>,
     changed: Event,
@@ -173,13 +182,13 @@ impl Peers {
     }
 
     /// Keeps links to these addresses, and to no others.
-    pub(super) fn keep(self: &Rc<Self>, addresses: &BTreeSet<&str>) {
+    pub(super) fn keep(self: &Rc<Self>, addresses: &Addresses<'_>) {
         self.by_address.borrow_mut().retain(|address, peer| {
-            peer.is_dropped.set(!addresses.contains(address.as_str()));
+            peer.is_dropped.set(!addresses.contains_key(address.as_str()));
             !peer.is_dropped.get()
         });
-        for address in addresses.iter().filter(|address| **address != self.own_address) {
-            self.peer(address);
+        for (address, trust) in addresses.iter().filter(|it| *it.0 != self.own_address) {
+            self.peer(address).trust.set(*trust);
         }
     }
 
@@ -208,8 +217,9 @@ impl Peers {
     pub(super) fn liveness(&self, address: &str, incarnation: u64) -> Liveness {
         let Some(contact) = self.contact(address) else { return Liveness::Unknown };
         let silence = self.runtime.now().saturating_sub(contact.heard_at);
-        let is_other = contact.heartbeat.is_some_and(|it| it.incarnation != incarnation);
-        if contact.is_refused || (is_other && contact.is_usable) || self.is_silent(address) {
+        let answering = contact.heartbeat.filter(|_| contact.is_usable).map(|it| it.incarnation);
+        let is_other = answering.or(contact.stranger).is_some_and(|it| it != incarnation);
+        if contact.is_refused || is_other || self.is_silent(address) {
             Liveness::Dead
         } else if !contact.is_usable || silence > RECENTLY_HEARD {
             Liveness::Unknown
@@ -378,7 +388,7 @@ impl Peers {
                 let mut contact = peer.contact.borrow_mut();
                 let is_news = contact.is_usable || contact.is_refused != is_refused;
                 (contact.is_usable, contact.is_refused) = (false, is_refused);
-                (contact.failure, contact.objection) = (failure, None);
+                (contact.failure, contact.objection, contact.stranger) = (failure, None, None);
                 (is_news, contact.heard_at)
             };
             peer.calls.borrow_mut().clear();
@@ -467,8 +477,22 @@ impl Peers {
         objection.or(self.positions.has_diverged(theirs).then_some(Objection::OtherCluster))
     }
 
+    /// Whether the sender of `theirs` may be in the cluster of which this node is only a copy.
+    fn is_stranger(&self, peer: &Peer, theirs: &Heartbeat) -> bool {
+        let (own, contact) = (self.own.borrow(), peer.contact.borrow());
+        peer.trust.get() == Trust::IfItCalls
+            && contact.heartbeat.as_ref().is_none_or(|it| it.incarnation != theirs.incarnation)
+            && !self.callers.has_called(theirs)
+            && !own.has_other_id_than(theirs)
+            && !own.is_rival_of(theirs)
+    }
+
     fn receive(&self, peer: &Peer, response: Response) {
         match response.body {
+            ResponseBody::Position(report) if self.is_stranger(peer, &report.sender) => {}
+            ResponseBody::Heartbeat(theirs, _) if self.is_stranger(peer, &theirs) => {
+                peer.contact.borrow_mut().stranger = Some(theirs.incarnation);
+            }
             ResponseBody::Raft(body) => {
                 peer.calls.borrow_mut().entry(response.id).and_modify(|it| *it = Some(body));
             }
@@ -500,6 +524,7 @@ impl Peers {
                     self.runtime.notify();
                 }
                 (contact.is_usable, contact.is_refused) = (is_usable, false);
+                contact.stranger = None;
                 (contact.heartbeat, contact.objection) = (Some(heartbeat), objection);
                 contact.heard_at = if is_usable { now } else { contact.heard_at };
             }

@@ -114,7 +114,9 @@ fn advice_on_join(node: &Shared, address: &str) -> Option<ResponseBody> {
     }
     let view = quorum.view();
     let leader = view.members.into_iter().find(|it| Some(it.id) == view.leader)?;
-    Some(ResponseBody::ControllerAt(leader.address))
+    // The other node trusts this address, so it must be more than a stored one.
+    let is_heard = node.peers().report(&leader.address).is_some();
+    is_heard.then_some(ResponseBody::ControllerAt(leader.address))
 }
 
 fn answer_heartbeat(node: &Shared, connection: &Connection, id: u64, theirs: Heartbeat) {

@@ -214,6 +214,12 @@ impl Waiting {
 
 /// Why the node at `address` is of no use, for the operator.
 fn problem(own: &Heartbeat, address: &str, contact: &Contact) -> Option<String> {
+    if contact.stranger.is_some() {
+        return Some(format!(
+            "the node at the stored address {address} is ignored, because the settings do not \
+             list it and it does not connect to this node"
+        ));
+    }
     let Some((objection, theirs)) = contact.objection.zip(contact.heartbeat.as_ref()) else {
         return (!contact.is_usable)
             .then(|| format!("cannot reach {address}: {}", contact.failure));

@@ -6,6 +6,7 @@ use millrace_tests::{
     broker::binary,
     cluster::{Cluster, Node},
     cluster_admin::STEADY,
+    kernel::Signal,
     mount,
     port::free_ports,
 };
@@ -14,6 +15,8 @@ use super::{
     BOOTSTRAP, VOTERS, assert_one_cluster, bootstrap_from, configure, controller_address, format,
     start, wait_until_it_says,
 };
+
+const DIRECTORY: &str = "JEXY6aqzQY-32P5TStzaFg";
 
 /// Gives the three voters these controller addresses, in all files.
 fn move_voters(cluster: &mut Cluster, addresses: &[String]) {
@@ -43,6 +46,84 @@ fn the_configured_addresses_win_after_all_voters_have_moved() {
     cluster.start_all();
     cluster.wait_for_isr("kept", &[1, 2, 3, 4]);
     assert_eq!(cluster.values("kept"), ["kept"]);
+}
+
+/// Starts the nodes `started` of a backup beside the live nodes, and deletes a topic there.
+fn assert_a_copy_stays_apart(started: &[i32], prepare: impl Fn(&mut Cluster)) {
+    let (mut live, mut copy) = (configure(4, 3), configure(4, 3));
+    for cluster in [&mut live, &mut copy] {
+        cluster.node(4).set("millrace.peer.listener", &format!("127.0.0.1:{}", free_ports(1)));
+        prepare(cluster);
+    }
+    live.start_all();
+    assert_one_cluster(&mut live, "orders", &[1, 2, 3, 4]);
+    for (from, to) in live.nodes().iter_mut().zip(copy.nodes()).rev() {
+        assert!(from.stop(Signal::Terminate).success());
+        let _only_if_formatted = fs::remove_dir_all(to.data_dir());
+        let copied = Command::new("cp").arg("-a").args([from.data_dir(), to.data_dir()]).status();
+        assert!(copied.expect("cp runs").success());
+    }
+    // The live node 1 is down, so its copy could take its place.
+    start(&mut live, &[2, 3, 4]);
+    copy.node(1).spawn();
+    wait_until_it_says(copy.node(1), "waiting for the quorum");
+    live.node(1).start();
+    start(&mut copy, &started[1..]);
+    copy.node(1).wait_until_ready();
+    for cluster in [&mut copy, &mut live] {
+        cluster.node(2).kill();
+        cluster.node(2).start();
+    }
+
+    copy.wait_for_brokers();
+    copy.wait_for_isr("orders", started);
+    assert_eq!(copy.values("orders"), ["orders"]);
+    assert!(copy.admin().delete_topics(&["orders"]).expect("a response")[0].is_ok());
+    assert_one_cluster(&mut live, "later", &[1, 2, 3, 4]);
+    assert_eq!(live.values("orders"), ["orders"]);
+    for node in live.nodes() {
+        assert!(!node.log().contains("other metadata"), "{}", node.log());
+    }
+}
+
+#[test]
+fn a_copy_with_new_addresses_does_not_join_the_live_cluster() {
+    assert_a_copy_stays_apart(&[1, 2, 3, 4], |_| {});
+}
+
+#[test]
+#[ignore = "long: runs two clusters"]
+fn a_copy_of_some_nodes_does_not_take_the_live_ones_for_the_others() {
+    assert_a_copy_stays_apart(&[1, 2], |cluster| bootstrap_from(cluster, &[1, 2, 3]));
+}
+
+#[test]
+#[ignore = "long: runs two clusters"]
+fn a_copy_does_not_join_the_initial_controllers_of_its_format_command() {
+    assert_a_copy_stays_apart(&[1, 2, 3], |cluster| {
+        bootstrap_from(cluster, &[1, 2, 3]);
+        let voter = |id| format!("{id}@{}:{DIRECTORY}", controller_address(cluster.node(id)));
+        let voters = [1, 2, 3].map(voter).join(",");
+        (1..=3).for_each(|id| format(cluster.node(id), &["--initial-controllers", &voters]));
+    });
+}
+
+#[test]
+fn one_voter_moves_while_the_others_still_list_its_old_address() {
+    let mut cluster = configure(3, 3);
+    cluster.start_all();
+    cluster.wait_for_voters(&[1, 2, 3]);
+    let (node, new) = (cluster.node(3), format!("127.0.0.1:{}", free_ports(1)));
+    let old = controller_address(node);
+    node.kill();
+    for name in ["listeners", VOTERS] {
+        node.set(name, &node.setting(name).replace(&old, &new));
+    }
+    node.start();
+    assert_one_cluster(&mut cluster, "moved", &[1, 2, 3]);
+    cluster.nodes().iter_mut().for_each(Node::kill);
+    start(&mut cluster, &[1, 3]);
+    assert_one_cluster(&mut cluster, "restarted", &[1, 3]);
 }
 
 #[test]

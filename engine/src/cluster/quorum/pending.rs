@@ -3,11 +3,15 @@
 //! The command only adds its records to the file. They are dropped again if the old quorum turns
 //! out to have a majority, because it may have committed more since.
 
-use std::{collections::BTreeSet, rc::Rc};
+use std::rc::Rc;
 
 use super::{guard::has_tried, store::Contents};
 use crate::{
-    cluster::{peers::Peers, runtime::Runtime},
+    cluster::{
+        addresses::{self, Addresses},
+        peers::Peers,
+        runtime::Runtime,
+    },
     limits::{HEARTBEAT_INTERVAL, RECOVERY_DELAY, VOTE_DELAY},
     peer::control::{EntryId, Position, QuorumState, Stored},
 };
@@ -26,7 +30,9 @@ pub(super) async fn settle(
     let own = Position { member, last, committed: None, has_topics, state, run: None, level: None };
     peers.positions().set_own(own);
     peers.update_own(|own| own.set_cluster(cluster_id, old.origin()));
-    listen(peers, &old.addresses().chain(seeds).map(String::as_str).collect()).await;
+    let listed: Vec<_> = seeds.iter().map(String::as_str).collect();
+    let stored: Vec<_> = old.addresses().map(String::as_str).collect();
+    listen(peers, &addresses::of_voters(&listed, &stored)).await;
     let objection = |it: &Position| Some((it.member.node, objection(&own, it)?));
     // A node that stalls at this moment has not withdrawn its objection.
     if let Some((node, reason)) = peers.positions().latest().iter().find_map(objection) {
@@ -39,11 +45,11 @@ pub(super) async fn settle(
     records
 }
 
-async fn listen(peers: &Rc<Peers>, addresses: &BTreeSet<&str>) {
+async fn listen(peers: &Rc<Peers>, addresses: &Addresses<'_>) {
     let runtime = Runtime::current();
     let start = runtime.now();
     peers.keep(addresses);
-    while runtime.now() < start + VOTE_DELAY.1 && !addresses.iter().all(|it| has_tried(peers, it)) {
+    while runtime.now() < start + VOTE_DELAY.1 && !addresses.keys().all(|it| has_tried(peers, it)) {
         runtime.sleep(HEARTBEAT_INTERVAL).await;
     }
     let end = runtime.now() + RECOVERY_DELAY;
