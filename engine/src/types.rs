@@ -3,6 +3,7 @@
 //!
 //! Knows nothing: no I/O, no protocol, no other module.
 
+mod election;
 #[doc(hidden)]
 pub mod lean;
 mod mirror;
@@ -18,6 +19,7 @@ pub use self::set_aside::SetAsideUsage;
 pub use self::stalled_queue::StalledQueue;
 pub(crate) use self::tier::{Tier, TierId, TierState};
 pub use self::tier::{TierProblem, TierStatus};
+pub use election::ElectionWait;
 
 /// A map whose keys no client chooses freely, such as the IDs of partitions that exist. Its hash is
 /// fast and has no random key, so that a simulation is repeatable.

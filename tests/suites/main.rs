@@ -27,6 +27,7 @@ mod cluster_requests;
 mod cluster_shapes;
 mod cluster_start;
 mod cluster_upgrade;
+mod cluster_verdicts;
 mod compaction;
 mod compaction_memory;
 mod controller_listener;

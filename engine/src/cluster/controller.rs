@@ -7,12 +7,13 @@
 use std::{rc::Rc, time::Duration};
 
 use super::{
-    elections::{Elections, log_losses},
+    elections::Elections,
     founder::voters_needed,
     levels,
     metadata::Metadata,
     quorum::Quorum,
     shared::Shared,
+    verdicts::{Waits, log_leaders},
     voters::Voters,
 };
 use crate::{
@@ -57,6 +58,10 @@ impl Controller {
     pub(super) async fn run(mut self) {
         let (runtime, mut seen) = (self.node.runtime().clone(), 0);
         loop {
+            if !self.quorum.is_leader() {
+                self.settled = None;
+                self.node.set_waits(Waits::default());
+            }
             runtime.wait_for(|| self.quorum.is_leader().then_some(())).await;
             let mut requests = Vec::new();
             // Changes of the members name no metadata version, so they need the current one.
@@ -81,10 +86,11 @@ impl Controller {
                 self.decide(&requests).await;
                 let image = self.metadata.image();
                 let change = self.node.take_change(image.version());
-                if let Some(change) =
+                if let Some((change, verdicts)) =
                     change.and_then(|it| self.elections.with_best_leaders(&image, it))
+                    && self.commit(self.within_supported_level(change)).await
                 {
-                    self.commit(self.within_supported_level(change)).await;
+                    log_leaders(&verdicts, &image);
                 }
             }
             runtime.next_change(&mut seen, HEARTBEAT_INTERVAL).await;
@@ -120,19 +126,20 @@ impl Controller {
         }
     }
 
-    async fn commit(&self, change: Change) {
+    /// Returns whether the metadata has the change.
+    async fn commit(&self, change: Change) -> bool {
         match self.metadata.after(&change) {
-            None => {}
-            Some(Err(error)) => crate::notice!(error: "millrace: refusing a change: {error}"),
+            None => false,
+            Some(Err(error)) => {
+                crate::notice!(error: "millrace: refusing a change: {error}");
+                false
+            }
             Some(Ok(planned)) => {
                 let deposed =
                     self.node.runtime().wait_for(|| (!self.quorum.is_leader()).then_some(()));
-                let before = self.metadata.image();
                 crate::io::race(self.quorum.write(change), deposed).await;
-                // A new leader may have applied old changes instead, whose elections are no news.
-                if self.metadata.image().version() == planned.image().version() {
-                    log_losses(&before, planned.image());
-                }
+                // A new leader may have applied old changes instead.
+                self.metadata.image().version() == planned.image().version()
             }
         }
     }
@@ -162,11 +169,17 @@ impl Controller {
         }
         self.elections.expire(&image);
         let reporters = self.elections.reporters(&image);
-        let records =
+        let (records, verdicts) =
             decisions.finish(rebalance, &|id, it| self.elections.known_logs(id, it, &reporters));
-        self.settled = inputs.filter(|_| records.is_empty());
-        if !records.is_empty() {
-            self.commit(self.metadata.change(&records)).await;
+        // The waits in old metadata, which a new controller still replays, are no news.
+        let is_settled = records.is_empty() && self.quorum.has_caught_up();
+        self.settled = inputs.filter(|_| is_settled);
+        if is_settled || (!records.is_empty() && self.commit(self.metadata.change(&records)).await)
+        {
+            log_leaders(&verdicts, &image);
+            let waits = Waits::of(&verdicts);
+            waits.log_changes(&self.node.waits(), &image);
+            self.node.set_waits(waits);
         }
     }
 

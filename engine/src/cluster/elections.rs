@@ -10,6 +10,7 @@ use crate::{
     limits::{LOG_REPORT_WAIT, UNCLEAN_LOG_REPORT_WAIT},
     meta::{
         Image, MetaRecord, NO_LEADER, PartitionState, Registration,
+        controller::Verdicts,
         election::{Election, KnownLogs, ReplicaLog},
         replicated::{decode_records, encode_records},
     },
@@ -129,10 +130,15 @@ impl Elections {
 
     /// The node that plans an operator's unclean election knows no logs, so the controller chooses
     /// those leaders again. Returns `None` while it waits for reports. The author then retries.
-    pub(super) fn with_best_leaders(&mut self, image: &Image, change: Change) -> Option<Change> {
+    pub(super) fn with_best_leaders(
+        &mut self,
+        image: &Image,
+        change: Change,
+    ) -> Option<(Change, Verdicts)> {
+        let mut verdicts = Verdicts::new();
         let records = decode_records(&change.records).ok();
         let Some(mut records) = records.filter(|_| change.base_version == image.version()) else {
-            return Some(change);
+            return Some((change, verdicts));
         };
         self.expire(image);
         let (alive, reporters) = (image.unfenced_brokers(), self.reporters(image));
@@ -145,14 +151,14 @@ impl Elections {
                 let Some(mut state) = stored.cloned() else { continue };
                 let id = TopicPartition { topic: topic.id, partition };
                 let logs = &self.known_logs(id, &state, &reporters);
-                Election { image, topic, alive: &alive, logs, allows_unclean: true }
-                    .hold(&mut state);
+                let election = Election { image, topic, alive: &alive, logs, allows_unclean: true };
+                verdicts.push((id, election.decide(&state).apply(&mut state)));
                 planned.leader = Some(state.leader).filter(|leader| *leader != NO_LEADER)?;
                 (planned.isr, planned.eligible) = (state.isr, state.eligible);
                 (planned.emptied, planned.unclean_epoch) = (state.emptied, state.unclean_epoch);
             }
         }
-        Some(Change { records: encode_records(&records), ..change })
+        Some((Change { records: encode_records(&records), ..change }, verdicts))
     }
 }
 
@@ -187,54 +193,5 @@ fn replica_log(reported: ReportedLog) -> ReplicaLog {
             has_intact_tail,
             has_recorded_start,
         },
-    }
-}
-
-/// Logs the elections that may have lost records, and the partitions that need an operator.
-pub(super) fn log_losses(before: &Image, after: &Image) {
-    let is_stranded = |state: &PartitionState| state.isr.is_empty() && state.eligible.is_empty();
-    for topic in after.topics() {
-        let Some(old) = before.topic_by_id(topic.id) else { continue };
-        for (index, (old, new)) in old.partitions.iter().zip(&topic.partitions).enumerate() {
-            let (name, leader) = (&topic.name, new.leader.0);
-            if new.unclean_epoch != old.unclean_epoch {
-                crate::notice!(error: "millrace: unclean election: broker {leader} leads \
-                                       {name}-{index} although it was not in sync, so records may \
-                                       be lost");
-            } else if let (None, Some(NodeId(last))) = (old.suspect(), new.suspect()) {
-                crate::notice!(
-                    error: "millrace: {name}-{index} waits for all its brokers, because its last \
-                     complete log, on broker {last}, may have lost records to corruption; if one \
-                     is gone for good, give up the records that only it has with `millrace topics \
-                     elect-leaders --election-type unclean --topic {name} --partition {index}`"
-                );
-            } else if is_stranded(old) && !is_stranded(new) {
-                crate::notice!(
-                    "millrace: broker {leader} has a log of {name}-{index} again and leads it, \
-                     because no other replica has more committed records"
-                );
-            } else if old.leader == NO_LEADER
-                && new.leader != NO_LEADER
-                && !old.is_electable(new.leader)
-            {
-                crate::notice!(
-                    "millrace: broker {leader} leads {name}-{index} although it was not in sync, \
-                     because its log extends that of the last in-sync replica; that is normal \
-                     after crashes, but if a broker was restored from a snapshot, its later \
-                     records may be lost"
-                );
-            } else if let Some(NodeId(last)) = new.emptied.last()
-                && is_stranded(new)
-                && !is_stranded(old)
-            {
-                crate::notice!(
-                    error: "millrace: {name}-{index} has no leader, because its last complete log, \
-                     on broker {last}, is missing, too short or an old copy; start all its \
-                     brokers with their latest disks; if it still waits, elect the best running \
-                     replica, and lose the records that it lacks, with `millrace topics \
-                     elect-leaders --election-type unclean --topic {name} --partition {index}`"
-                );
-            }
-        }
     }
 }

@@ -210,6 +210,12 @@ impl Membership {
                 || self.node.quorum().is_some_and(|it| it.is_voting()));
         let leader =
             view.leader.filter(|_| !self.watched.2 && !is_outdated && has_majority(&self.node));
+        let controller = view.members.iter().find(|member| Some(member.id) == leader);
+        let waits = controller.and_then(|it| match it.address == peers.own_address() {
+            true => Some(self.node.waits()),
+            false => Some(peers.contact(&it.address)?.waits),
+        });
+        self.node.options().status.set_waits(waits.unwrap_or_default());
         let status = QuorumStatus {
             leader: leader.map(|leader| NodeId(leader.node)),
             term: view.term,

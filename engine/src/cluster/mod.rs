@@ -15,6 +15,7 @@
 //! | `quorum` | Raft; the only part that names the library |
 //! | `shared` | the state that the tasks below share |
 //! | `elections` | the logs that replicas report, and the elections that compare them |
+//! | `verdicts` | how operators learn what the elections have decided |
 //! | `controller` | what the quorum's leader does |
 //! | `voters` | how the controller adds and removes members |
 //! | `commands`, `turns` | admin commands from any node, and their order at the controller |
@@ -48,6 +49,7 @@ mod server;
 mod shared;
 mod status;
 mod turns;
+mod verdicts;
 mod voters;
 mod waiting;
 mod watchdog;

@@ -274,5 +274,5 @@ async fn settle_run(node: Rc<Shared>) {
 /// Whether a partition has no leader, and this node has lost its log.
 fn awaits_a_lost_log(image: &Image) -> bool {
     let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
-    partitions.any(|it| it.leader == NO_LEADER && it.emptied.contains(&image.node_id()))
+    partitions.any(|it| it.leader == NO_LEADER && it.standing(image.node_id()).has_lost_records())
 }

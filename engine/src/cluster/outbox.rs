@@ -18,8 +18,13 @@ pub(super) struct Outbox {
 impl Outbox {
     /// Queues a message. If the peer does not read, it is dropped, as the network might drop it.
     pub(super) fn push(&self, message: &impl Message) {
+        self.push_with(message, &Chain::new());
+    }
+
+    /// The same with a payload, which releases before 0.5.0 ignore.
+    pub(super) fn push_with(&self, message: &impl Message, payload: &Chain) {
         if !self.is_full() {
-            self.frames.borrow_mut().push_back(frame::encode(message, &Chain::new()));
+            self.frames.borrow_mut().push_back(frame::encode(message, payload));
             self.filled.notify();
         }
     }

@@ -19,6 +19,7 @@ use super::{
     outbox::Outbox,
     positions::Positions,
     runtime::Runtime,
+    verdicts::Waits,
 };
 use crate::{
     io::{
@@ -49,6 +50,8 @@ pub(super) struct Contact {
     pub(super) heartbeat: Option<Heartbeat>,
     /// What it has said about its progress on the current connection.
     pub(super) report: HealthReport,
+    /// What it has said about partitions without a leader, if it is the controller.
+    pub(super) waits: Waits,
     /// Why it does not work with this node.
     pub(super) objection: Option<Objection>,
     /// Whether it has answered on the current connection, and neither side objects.
@@ -446,6 +449,12 @@ impl Peers {
                     {
                         return FrameError::Corrupt;
                     }
+                    Ok((response @ Response { body: ResponseBody::Health(_), .. }, payload)) => {
+                        if let Some(waits) = Waits::decode(&payload.to_vec()) {
+                            peer.contact.borrow_mut().waits = waits;
+                        }
+                        self.receive(peer, response);
+                    }
                     Ok((response, _)) => self.receive(peer, response),
                     Err(error) => return error,
                 }
@@ -457,6 +466,7 @@ impl Peers {
         let error = race(read, write).await;
         peer.link.take();
         peer.contact.borrow_mut().report = HealthReport::default();
+        peer.contact.borrow_mut().waits = Waits::default();
         link.close();
         error.unwrap_or(FrameError::Closed).to_string()
     }

@@ -31,6 +31,27 @@ const MAGIC: &[u8] = b"MRRUNREC";
 /// What a corrupt file or another node's file counts as: a copy from before the first run.
 const UNKNOWN: Run = Run { number: 0, boot_id: 0, has_stopped_cleanly: false };
 
+/// What a stored run number says about the disks of that run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RunNumber {
+    /// A release before 0.4.0 counted in ones.
+    Legacy,
+    /// A multiple of [`RUN_NUMBER_STEP`]. A partition can wait for these disks.
+    Regular,
+    /// The node ran on other disks while a partition was waiting for its regular ones.
+    Substitute,
+}
+
+impl RunNumber {
+    fn of(number: u64) -> Self {
+        match number {
+            ..RUN_NUMBER_STEP => Self::Legacy,
+            _ if number.is_multiple_of(RUN_NUMBER_STEP) => Self::Regular,
+            _ => Self::Substitute,
+        }
+    }
+}
+
 type Write = Box<dyn Fn(Vec<u8>) -> LocalFuture<'static, Result<()>>>;
 
 pub(super) struct Runs {
@@ -117,9 +138,9 @@ impl Runs {
     pub(super) fn is_old_copy(&self, registered: u64) -> bool {
         let awaited = self.previous.get().unwrap_or(registered) / RUN_NUMBER_STEP * RUN_NUMBER_STEP;
         self.has_foreign
-            || self.oldest().is_some_and(|it| {
-                it < awaited || (it > RUN_NUMBER_STEP && it % RUN_NUMBER_STEP != 0)
-            })
+            || self
+                .oldest()
+                .is_some_and(|it| it < awaited || RunNumber::of(it) == RunNumber::Substitute)
     }
 
     /// The lowest valid run number that the directories had at the start.
@@ -144,7 +165,7 @@ impl Runs {
 
     /// Whether this run has kept the last multiple, because a partition was waiting.
     pub(super) fn is_provisional(&self) -> bool {
-        self.number.get().is_some_and(|number| !number.is_multiple_of(RUN_NUMBER_STEP))
+        self.number.get().is_some_and(|number| RunNumber::of(number) != RunNumber::Regular)
     }
 
     /// Takes the next multiple after the wait has ended, so that these disks can be awaited later.

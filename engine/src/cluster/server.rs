@@ -9,9 +9,13 @@ use std::{
     time::Duration,
 };
 
-use super::{outbox::Outbox, shared::Shared};
+use super::{outbox::Outbox, shared::Shared, verdicts::Waits};
 use crate::{
-    io::{link::Link, race},
+    io::{
+        buf::{Chain, Slice},
+        link::Link,
+        race,
+    },
     limits::{PEER_IDLE_MS, PEER_REQUESTS_MAX},
     meta::{MetaRecord, replicated::decode_records},
     peer::{
@@ -38,6 +42,8 @@ struct Connection {
     requests: Cell<usize>,
     /// What the other node knows of this one's health.
     reported: Cell<HealthReport>,
+    /// What it knows of the partitions without a leader.
+    waits: RefCell<Waits>,
 }
 
 impl Connection {
@@ -128,14 +134,25 @@ fn answer_heartbeat(node: &Shared, connection: &Connection, id: u64, theirs: Hea
     connection.node.set(theirs.node);
     connection.level.set(theirs.max_level);
     connection.cluster_id.replace(theirs.cluster_id.filter(|_| objection.is_none()));
-    let report = node.peers().own_report();
     let may_report = connection.is_trusted(node)
         && theirs.max_level >= HEALTH_REPORT_LEVEL
         && !connection.outbox.is_full();
-    if may_report && connection.reported.replace(report) != report {
-        connection.outbox.push(&Response { id, body: ResponseBody::Health(report) });
+    if may_report {
+        report_changes(node, connection, id);
     }
     connection.outbox.push(&Response { id, body: ResponseBody::Heartbeat(own, objection) });
+}
+
+/// Sends this node's health if that has changed, with the controller's waits if those have.
+fn report_changes(node: &Shared, connection: &Connection, id: u64) {
+    let (report, waits) = (node.peers().own_report(), node.waits());
+    let response = Response { id, body: ResponseBody::Health(report) };
+    let has_new_health = connection.reported.replace(report) != report;
+    if connection.waits.replace(waits.clone()) != waits {
+        connection.outbox.push_with(&response, &Chain::from(Slice::copy_of(&waits.encode())));
+    } else if has_new_health {
+        connection.outbox.push(&response);
+    }
 }
 
 fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: Request) {

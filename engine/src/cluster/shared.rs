@@ -17,6 +17,7 @@ use super::{
     runtime::Runtime,
     status::SharedStatus,
     turns::Turns,
+    verdicts::Waits,
 };
 use crate::{
     config::{BrokerConfig, Founding, MemberConfig},
@@ -74,6 +75,8 @@ pub(super) struct Shared {
     /// The queued requests, if this node is the controller.
     requests: RefCell<VecDeque<ControllerRequest>>,
     turns: RefCell<Turns>,
+    /// The partitions without a leader, if this node is the controller.
+    waits: RefCell<Waits>,
     commands: RefCell<VecDeque<Submission>>,
     connections: Cell<usize>,
     failure: RefCell<Option<Error>>,
@@ -112,6 +115,7 @@ impl Shared {
             has_been_online: Cell::new(false),
             requests: RefCell::default(),
             turns: RefCell::default(),
+            waits: RefCell::default(),
             commands: RefCell::default(),
             connections: Cell::new(0),
             failure: RefCell::default(),
@@ -243,6 +247,17 @@ impl Shared {
     /// The admin change to commit on the metadata with this version, if one is due.
     pub(super) fn take_change(&self, version: u64) -> Option<Change> {
         self.turns.borrow_mut().take(version, self.runtime.now())
+    }
+
+    pub(super) fn waits(&self) -> Waits {
+        self.waits.borrow().clone()
+    }
+
+    /// An unchanged table is kept, so that each link's comparison with it costs nothing.
+    pub(super) fn set_waits(&self, waits: Waits) {
+        if *self.waits.borrow() != waits {
+            self.waits.replace(waits);
+        }
     }
 
     pub(super) fn take_requests(&self) -> VecDeque<ControllerRequest> {

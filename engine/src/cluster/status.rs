@@ -5,7 +5,12 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU16, Ordering},
 };
 
-use crate::{limits::RECENTLY_HEARD, meta::MIRROR_LEVEL, types::NodeId};
+use super::verdicts::Waits;
+use crate::{
+    limits::RECENTLY_HEARD,
+    meta::MIRROR_LEVEL,
+    types::{ElectionWait, NodeId, TopicPartition},
+};
 
 /// The quorum as this node sees it.
 #[derive(Clone, Debug, Default)]
@@ -56,6 +61,7 @@ pub struct SharedStatus(Arc<Status>);
 #[derive(Debug, Default)]
 struct Status {
     quorum: Mutex<QuorumStatus>,
+    waits: Mutex<Waits>,
     is_election_imminent: AtomicBool,
     is_sick: AtomicBool,
     is_stale: AtomicBool,
@@ -68,6 +74,18 @@ impl SharedStatus {
     #[must_use]
     pub fn quorum(&self) -> QuorumStatus {
         self.0.quorum.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// What a partition without a leader waits for. It is `None` if there is no controller, or if
+    /// that runs a release before 0.5.0.
+    #[must_use]
+    pub fn election_wait(&self, id: TopicPartition) -> Option<ElectionWait> {
+        let waits = self.0.waits.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        waits.explain(id)
+    }
+
+    pub(super) fn set_waits(&self, waits: Waits) {
+        *self.0.waits.lock().unwrap_or_else(PoisonError::into_inner) = waits;
     }
 
     /// Whether a broker has just died that the metadata still shows as online.

@@ -191,6 +191,9 @@ pub(crate) const UNCLEAN_LOG_REPORT_WAIT: Duration = Duration::from_secs(60);
 /// time to arrive within [`LOG_REPORT_WAIT`].
 pub(crate) const TAIL_CHECK_WAIT: Duration = Duration::from_secs(2);
 
+/// The partitions without a leader whose verdicts the controller sends to the other nodes.
+pub(crate) const ELECTION_WAITS_MAX: usize = 20_000;
+
 /// The distance between the numbers of a member's runs. Runs on substitute disks use those between.
 pub(crate) const RUN_NUMBER_STEP: u64 = 1 << 24;
 

@@ -198,6 +198,7 @@ impl Monitor {
             image,
             changes: self.metadata.counts(),
             quorum: self.quorum.get().map(SharedStatus::quorum),
+            status: self.quorum.get(),
             unopened: self.offline.get().map_or(0, OfflinePartitions::count),
             lag: self.lag.get(),
             collector,

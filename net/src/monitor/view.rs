@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use millrace_engine::{
-    cluster::QuorumStatus,
+    cluster::{QuorumStatus, SharedStatus},
     config::BrokerConfig,
     meta::{Image, NO_LEADER, PartitionState, Topic},
     shard::TierSample,
@@ -23,6 +23,7 @@ pub(super) struct View<'a> {
     pub(super) changes: ChangeCounts,
     /// `None` on a single node.
     pub(super) quorum: Option<QuorumStatus>,
+    pub(super) status: Option<&'a SharedStatus>,
     /// Replicas that no shard could open.
     pub(super) unopened: usize,
     pub(super) lag: Option<&'a LagWatch>,

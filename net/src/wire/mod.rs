@@ -11,6 +11,7 @@
 
 pub mod api_versions;
 mod cursor;
+pub(crate) mod election_wait;
 mod encoder;
 mod endpoint;
 mod error;

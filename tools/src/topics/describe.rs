@@ -5,7 +5,7 @@ use clap::Args;
 use millrace_engine::text::escape_controls;
 use millrace_engine::types::{TopicId, parse_uuid, uuid_text};
 use millrace_net::client::{
-    admin::{Admin, ConfigEntry, ConfigSource, Resource},
+    admin::{Admin, ConfigEntry, ConfigSource, Leaderless, LeaderlessPartitions, Resource},
     cluster::{Cluster, PartitionInfo, TopicInfo},
 };
 
@@ -90,6 +90,7 @@ impl Describe {
     pub(super) fn run(self) -> Outcome {
         let mut admin = self.administration.connect()?;
         let cluster = self.chosen(&mut admin)?;
+        let leaderless = admin.leaderless(&cluster)?;
         let mut output = Output::new();
         let mut objects = Vec::new();
         for topic in cluster.topics.values() {
@@ -104,9 +105,9 @@ impl Describe {
             }
             let configs = admin.describe_configs(&Resource::Topic(topic.name.clone()), None)?;
             if self.json {
-                objects.extend(self.object(topic, &configs));
+                objects.extend(self.object(topic, &configs, &leaderless));
             } else {
-                self.describe(topic, &configs, &mut output)?;
+                self.describe(topic, &configs, &leaderless, &mut output)?;
             }
         }
         if self.json { Json::List(objects).print() } else { output.flush() }
@@ -129,7 +130,13 @@ impl Describe {
         Ok(cluster)
     }
 
-    fn describe(&self, topic: &TopicInfo, configs: &[ConfigEntry], output: &mut Output) -> Outcome {
+    fn describe(
+        &self,
+        topic: &TopicInfo,
+        configs: &[ConfigEntry],
+        leaderless: &LeaderlessPartitions,
+        output: &mut Output,
+    ) -> Outcome {
         if !self.selection.is_given() {
             let changed = changed(configs);
             if self.topics_with_overrides && changed.is_empty() {
@@ -141,11 +148,19 @@ impl Describe {
             return Ok(());
         }
         let partitions = self.selection.of(topic, configs);
-        partitions.iter().try_for_each(|it| output.line(&partition_line(&topic.name, it)))
+        partitions.iter().try_for_each(|it| {
+            let election = election_of(leaderless, topic, it).map(election_columns);
+            output.line(&(partition_line(&topic.name, it) + &election.unwrap_or_default()))
+        })
     }
 
     /// `None` where the flags choose nothing of the topic.
-    fn object(&self, topic: &TopicInfo, configs: &[ConfigEntry]) -> Option<Json> {
+    fn object(
+        &self,
+        topic: &TopicInfo,
+        configs: &[ConfigEntry],
+        leaderless: &LeaderlessPartitions,
+    ) -> Option<Json> {
         let partitions = self.selection.of(topic, configs);
         let changed: Vec<Json> = configs.iter().filter(is_changed).map(config_object).collect();
         if partitions.is_empty() || (self.topics_with_overrides && changed.is_empty()) {
@@ -154,7 +169,8 @@ impl Describe {
         let mut fields = of_topic(topic);
         fields.push(("configs", Json::List(changed)));
         if !self.topics_with_overrides {
-            fields.push(("partitions", partitions.into_iter().map(partition_object).collect()));
+            let object = |it| partition_object(it, election_of(leaderless, topic, it));
+            fields.push(("partitions", partitions.into_iter().map(object).collect()));
         }
         Some(Json::Object(fields))
     }
@@ -179,14 +195,43 @@ fn config_object(entry: &ConfigEntry) -> Json {
     ])
 }
 
-fn partition_object(partition: &PartitionInfo) -> Json {
+/// What is known about the election of a partition without a leader. A single node holds none.
+fn election_of<'a>(
+    leaderless: &'a LeaderlessPartitions,
+    topic: &TopicInfo,
+    partition: &PartitionInfo,
+) -> Option<&'a Leaderless> {
+    let it = leaderless.get(&(topic.name.as_str().into(), partition.partition))?;
+    let is_known =
+        it.wait.is_some() || !it.eligible.is_empty() || !it.last_known_eligible.is_empty();
+    (partition.leader < 0 && is_known).then_some(it)
+}
+
+/// The columns of Kafka 4, and the controller's verdict.
+fn election_columns(election: &Leaderless) -> String {
+    let verdict =
+        election.wait.as_ref().map(|it| format!("\tVerdict: {}", escape_controls(&it.text)));
+    let [eligible, last] = [&election.eligible, &election.last_known_eligible].map(|it| nodes(it));
+    format!("\tElr: {eligible}\tLastKnownElr: {last}{}", verdict.unwrap_or_default())
+}
+
+fn partition_object(partition: &PartitionInfo, election: Option<&Leaderless>) -> Json {
     let nodes = |ids: &[i32]| ids.iter().copied().map(Json::from).collect();
-    Json::Object(vec![
+    let mut fields = vec![
         ("partition", partition.partition.into()),
         ("leader", (partition.leader >= 0).then_some(partition.leader).into()),
         ("replicas", nodes(&partition.replicas)),
         ("isr", nodes(&partition.isr)),
-    ])
+    ];
+    if let Some(election) = election {
+        fields.push(("elr", nodes(&election.eligible)));
+        fields.push(("last_known_elr", nodes(&election.last_known_eligible)));
+    }
+    if let Some(wait) = election.and_then(|it| it.wait.as_ref()) {
+        fields.push(("waits_for", nodes(&wait.brokers)));
+        fields.push(("verdict", wait.text.as_str().into()));
+    }
+    Json::Object(fields)
 }
 
 fn is_changed(entry: &&ConfigEntry) -> bool {

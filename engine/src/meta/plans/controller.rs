@@ -7,7 +7,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use super::{
     assignment::spread,
-    election::{Election, KnownLogs},
+    election::{Election, KnownLogs, Verdict},
     reassignment,
 };
 use crate::{
@@ -45,6 +45,9 @@ impl Liveness {
         matches!(self, Self::Alive | Self::Full | Self::Sick)
     }
 }
+
+/// The verdicts of the elections in one round.
+pub(crate) type Verdicts = Vec<(TopicPartition, Verdict)>;
 
 /// The decisions of one round, on one version of the metadata.
 pub(crate) struct Decisions<'a> {
@@ -172,7 +175,7 @@ impl<'a> Decisions<'a> {
 
     /// A replica may lack committed records (rule 6). The new leader epoch voids all that it has
     /// acknowledged. The last electable replica stays so, unless its log is missing or an old copy.
-    /// It then ends the list of emptied replicas, by which an election recognizes it.
+    /// It is then `Standing::Awaited`.
     pub(crate) fn disqualify(
         &mut self,
         id: TopicPartition,
@@ -237,8 +240,8 @@ impl<'a> Decisions<'a> {
         mut self,
         rebalance: bool,
         logs: &dyn Fn(TopicPartition, &PartitionState) -> KnownLogs,
-    ) -> Vec<MetaRecord> {
-        let image = self.image;
+    ) -> (Vec<MetaRecord>, Verdicts) {
+        let (image, mut verdicts) = (self.image, Verdicts::new());
         let is_new = |broker: &&Registration| image.broker(broker.node) != Some(*broker);
         let mut records: Vec<_> =
             self.brokers.values().filter(is_new).cloned().map(MetaRecord::BrokerChanged).collect();
@@ -250,7 +253,9 @@ impl<'a> Decisions<'a> {
                 let before = self.changed.remove(&id).unwrap_or_else(|| stored.clone());
                 let mut state = before.clone();
                 let candidates = self.candidates(&state, &alive);
-                self.settle(&mut state, topic, &candidates, rebalance, &|state| logs(id, state));
+                let verdict =
+                    self.settle(&mut state, topic, &candidates, rebalance, &|it| logs(id, it));
+                verdicts.extend(verdict.map(|it| (id, it)));
                 state.partition_epoch += i32::from(state != before);
                 if state != *stored {
                     changes.push((id.partition.0.unsigned_abs(), state));
@@ -262,7 +267,7 @@ impl<'a> Decisions<'a> {
         }
         let retired = image.brokers().filter(|broker| self.has_retired(broker));
         records.extend(retired.map(|broker| MetaRecord::BrokerRemoved(broker.node)));
-        records
+        (records, verdicts)
     }
 
     /// Whether a decommissioned broker has stopped and has no replicas left.
@@ -313,7 +318,7 @@ impl<'a> Decisions<'a> {
         alive: &[NodeId],
         rebalance: bool,
         logs: &dyn Fn(&PartitionState) -> KnownLogs,
-    ) {
+    ) -> Option<Verdict> {
         let (leader, replicas) = (state.leader, state.replicas.len());
         let configured = topic.config.min_insync_replicas;
         let keeps = |node| is_planted(AnyBug::KeepEpochAfterRestart) && node == leader;
@@ -337,11 +342,12 @@ impl<'a> Decisions<'a> {
         if rebalance && may_take_over(state, &preferred) && has_space(&preferred) {
             state.leader = preferred;
         }
-        if !state.isr.contains(&state.leader) {
+        let verdict = (!state.isr.contains(&state.leader)).then(|| {
             let allows_unclean = topic.config.unclean_leader_election_enable;
             Election { image: self.image, topic, alive, logs: &logs(state), allows_unclean }
-                .hold(state);
-        }
+                .decide(state)
+                .apply(state)
+        });
         if self.node_states().is_drained(state.leader) {
             let successor = state.replicas.iter().copied().find(|it| may_take_over(state, it));
             state.leader = successor.unwrap_or(state.leader);
@@ -355,6 +361,7 @@ impl<'a> Decisions<'a> {
         if state.leader != leader || state.replicas.len() < replicas {
             state.leader_epoch.0 += 1;
         }
+        verdict
     }
 }
 
@@ -368,7 +375,8 @@ fn set_isr(state: &mut PartitionState, isr: Replicas, min_isr: usize) {
     if isr.len() >= min_isr {
         state.eligible.clear();
     } else {
-        state.eligible.extend(state.isr.iter().copied());
+        state.eligible.extend(state.isr.iter().copied().filter(|node| *node != state.leader));
+        state.eligible.extend(state.isr.contains(&state.leader).then_some(state.leader));
         state.eligible.retain(|node| !isr.contains(node));
     }
     state.emptied.retain(|node| !isr.contains(node));

@@ -84,7 +84,8 @@ impl State {
                 // The controller knows the logs, and corrects this choice before it commits it.
                 let (alive, logs) = (&self.image().unfenced_brokers(), &KnownLogs::default());
                 Election { image: self.image(), topic, alive, logs, allows_unclean: true }
-                    .hold(&mut after);
+                    .decide(state)
+                    .apply(&mut after);
                 let is_elected = after.leader != NO_LEADER;
                 is_elected.then_some(after).ok_or(PartitionRefusal::NoReplicaAvailable)
             }

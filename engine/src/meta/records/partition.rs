@@ -11,6 +11,28 @@ pub type Replicas = SmallVec<[NodeId; 4]>;
 /// The leader of a partition that has none.
 pub const NO_LEADER: NodeId = NodeId(-1);
 
+/// What the controller knows about one replica's log. It is stored in a partition's lists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    InSync,
+    /// It is outside the ISR, but has every committed record.
+    Eligible,
+    /// It is the last eligible replica, and its recovery has dropped corrupt records.
+    Truncated,
+    /// It was the last electable replica when it lost its log, so the partition waits for that log.
+    Awaited,
+    /// It has lost its log or has an old copy, and has not been in sync since.
+    Lost,
+    /// It has kept its log, which may lack committed records.
+    Lagging,
+}
+
+impl Standing {
+    pub(crate) fn has_lost_records(self) -> bool {
+        matches!(self, Self::Truncated | Self::Awaited | Self::Lost)
+    }
+}
+
 /// Who keeps and who leads a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionState {
@@ -25,7 +47,7 @@ pub struct PartitionState {
     /// Grows with every change of this state.
     pub partition_epoch: i32,
     /// Replicas outside the ISR that have every committed record (KIP-966). Nothing is committed
-    /// while there are any.
+    /// while there are any. They are in the order in which they left the ISR.
     pub eligible: Replicas,
     /// Replicas that have lost their log, or have an old copy of it, and have not been in sync
     /// since. The one that was electable for longest is last. It is still eligible if it may only
@@ -88,7 +110,40 @@ impl PartitionState {
 
     /// The last eligible replica, if its recovery has dropped corrupt records.
     pub(crate) fn suspect(&self) -> Option<NodeId> {
-        self.eligible.iter().copied().find(|node| self.emptied.contains(node))
+        self.replica_with(Standing::Truncated)
+    }
+
+    pub(crate) fn standing(&self, node: NodeId) -> Standing {
+        let has_electable = !self.isr.is_empty() || !self.eligible.is_empty();
+        match (self.eligible.contains(&node), self.emptied.contains(&node)) {
+            _ if self.isr.contains(&node) => Standing::InSync,
+            (true, false) => Standing::Eligible,
+            (true, true) => Standing::Truncated,
+            (false, true) if !has_electable && self.emptied.last() == Some(&node) => {
+                Standing::Awaited
+            }
+            (false, true) => Standing::Lost,
+            (false, false) => Standing::Lagging,
+        }
+    }
+
+    pub(crate) fn replica_with(&self, standing: Standing) -> Option<NodeId> {
+        self.replicas.iter().copied().find(|node| self.standing(*node) == standing)
+    }
+
+    /// Takes a replica's eligibility away. If it was the last electable one, it is then awaited.
+    pub(in crate::meta) fn mark_incomplete(&mut self, node: NodeId) {
+        self.eligible.retain(|other| *other != node);
+        self.emptied.retain(|other| *other != node);
+        self.emptied.push(node);
+    }
+
+    /// If the partition has no leader, the complete replica that left the ISR last. That is its
+    /// last leader, unless that one has lost its log while another replica is still eligible.
+    #[must_use]
+    pub fn last_known_leader(&self) -> Option<NodeId> {
+        let last = || self.eligible.last().copied().or(self.replica_with(Standing::Awaited));
+        (self.leader == NO_LEADER).then(last)?
     }
 
     /// Whether a reassignment is in progress.

@@ -15,6 +15,7 @@ mod group_details;
 mod group_progress;
 mod group_survey;
 mod groups;
+mod leaderless;
 mod log_dirs;
 mod membership;
 mod mirror;
@@ -51,6 +52,7 @@ pub use group_details::{GroupDetails, GroupKind, MemberDetails, Tasks};
 pub use group_progress::GroupProgress;
 pub use group_survey::SurveyedGroup;
 pub use groups::{GroupDescription, GroupListing, GroupMember, PartitionErrors};
+pub use leaderless::{Leaderless, LeaderlessPartitions};
 pub use log_dirs::{LogDir, LogSize};
 pub use millrace_engine::acl::{
     Acl, Entry as AclEntry, Filter as AclFilter, Operation, PatternFilter, PatternType,

@@ -13,7 +13,7 @@ use crate::{
         Broker, Guard, Operation, Peer, ResourceType, filled, internal_topics::is_internal,
     },
     wire::{
-        ApiId, ErrorCode,
+        ApiId, ErrorCode, election_wait,
         typed::{
             describe_topic_partitions::{
                 DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
@@ -31,7 +31,31 @@ pub(in crate::handler) async fn describe_topic_partitions(
     _version: i16,
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
-    let Some(start) = Start::of(&request) else { return refused(&request) };
+    let mut response = respond(broker, peer, &request);
+    if election_wait::is_asked(&request.unknown_tagged_fields) {
+        response.topics.iter_mut().for_each(|topic| add_waits(broker, topic));
+    }
+    response
+}
+
+fn add_waits(broker: &Broker, described: &mut DescribeTopicPartitionsResponseTopic) {
+    let image = broker.image();
+    let topic = described.name.as_deref().and_then(|name| image.topic(name));
+    let Some((status, topic)) = broker.quorum.as_ref().zip(topic) else { return };
+    for it in described.partitions.iter_mut().filter(|it| it.leader_id < 0) {
+        let id = TopicPartition { topic: topic.id, partition: PartitionIndex(it.partition_index) };
+        if let Some(wait) = status.election_wait(id) {
+            it.unknown_tagged_fields = election_wait::encode(&wait);
+        }
+    }
+}
+
+fn respond(
+    broker: &Broker,
+    peer: &Peer,
+    request: &DescribeTopicPartitionsRequest,
+) -> DescribeTopicPartitionsResponse {
+    let Some(start) = Start::of(request) else { return refused(request) };
     let most = broker.config.max_request_partition_size_limit;
     let limit = usize::try_from(request.response_partition_limit).unwrap_or(0).clamp(1, most);
     let image = broker.image();
@@ -171,7 +195,7 @@ fn describe_partition(
         replica_nodes: ids(&state.replicas),
         isr_nodes: ids(&state.isr),
         eligible_leader_replicas: Some(ids(&state.eligible)),
-        last_known_elr: Some(Vec::new()),
+        last_known_elr: Some(state.last_known_leader().iter().map(id).collect()),
         offline_replicas: broker.offline_replicas(&image, peer, partition, state),
     })
 }

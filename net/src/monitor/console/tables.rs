@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use millrace_engine::{
     acl::{Operation, ResourceType},
     meta::{PartitionState, Topic},
-    types::{NodeId, lean::LeanSort},
+    types::{NodeId, PartitionIndex, TopicPartition, lean::LeanSort},
 };
 use serde_json::{Value, json};
 
@@ -124,8 +124,11 @@ pub(super) fn partitions(
         let sampled = sample.zip(topic).and_then(|(sample, topic)| sample.log(topic.id, *index));
         let size_bytes = logs.get(index).map(|log| log.size_bytes);
         let end = logs.get(index).filter(|_| may_describe).map(|log| log.end.0);
+        let id = topic.map(|it| TopicPartition { topic: it.id, partition: PartitionIndex(*index) });
+        let wait = id.filter(|_| counts.offline > 0).and_then(|id| view.status?.election_wait(id));
         json!({
             "index": index,
+            "verdict": wait.map(|it| it.text),
             "leader": state.leader.0,
             "epoch": state.leader_epoch.0,
             "replicas": ids(&state.replicas),

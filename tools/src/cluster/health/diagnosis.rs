@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use indicatif::HumanBytes;
-use millrace_engine::types::{SetAsideUsage, TierProblem};
+use millrace_engine::types::{ElectionWait, SetAsideUsage, TierProblem};
 use millrace_net::client::{
     admin::{LogDir, Quorum},
     error::ClientError,
@@ -249,7 +249,10 @@ impl Diagnosis {
                 old.into_iter().filter(|old| it.leader < 0 || !it.isr.contains(old)).collect();
             let silent: Vec<_> = it.isr.iter().filter(|id| is_silent(id)).collect();
             let ((partitions, brokers), causes) = match it.isr.len() {
-                _ if it.leader < 0 => (&mut found[0], lacking),
+                _ if it.leader < 0 => {
+                    let awaited = wait_of(survey, id).map(|wait| wait.brokers.iter().collect());
+                    (&mut found[0], awaited.unwrap_or(lacking))
+                }
                 _ if is_silent(&it.leader) => (&mut found[1], vec![&it.leader]),
                 in_sync if in_sync < min && !lacking.is_empty() => (&mut found[2], lacking),
                 _ if is_isr_fixed && !silent.is_empty() => (&mut found[3], silent),
@@ -265,7 +268,7 @@ impl Diagnosis {
                     (counted(partitions.len(), "partition"), some_names(&partitions));
                 self.problems.push(Problem {
                     kind,
-                    message: format!("{count} {state}: {names}."),
+                    message: format!("{count} {state}: {names}.{}", verdicts(survey, &partitions)),
                     advice: advice.replace("BROKERS", &named("broker", &nodes)),
                     nodes,
                     partitions: partitions.into_iter().cloned().collect(),
@@ -273,6 +276,22 @@ impl Diagnosis {
             }
         }
     }
+}
+
+fn wait_of<'a>(survey: &'a Survey, id: &Partition) -> Option<&'a ElectionWait> {
+    survey.leaderless.get(id)?.wait.as_ref()
+}
+
+/// A sentence for each verdict that the controller has given on some of these partitions.
+fn verdicts(survey: &Survey, partitions: &[&Partition]) -> String {
+    let mut found = BTreeMap::<_, Vec<_>>::new();
+    for (id, wait) in partitions.iter().filter_map(|id| Some((*id, wait_of(survey, id)?))) {
+        found.entry(&wait.text).or_default().push(id);
+    }
+    let sentence = |(text, ids): (&String, Vec<&Partition>)| {
+        format!(" {} {} {text}.", some_names(&ids), if ids.len() == 1 { "is" } else { "are" })
+    };
+    found.into_iter().map(sentence).collect()
 }
 
 /// The state and the advice of each problem of tiered storage.
@@ -307,12 +326,11 @@ const OF_PARTITIONS: [(&str, &str, &str); 5] = [
     (
         "partitions_offline",
         "without a leader, so reads and writes fail",
-        "Bring back the replicas on BROKERS, with their latest disks. Their logs and the \
-         controller's say what a partition waits for; a single node's log also names the remedy. \
-         If a cluster has lost those disks for good, or a partition still waits although all of \
-         them are back, `millrace topics elect-leaders --election-type \
-         unclean --topic T --partition N` elects the best log that is left, which can lose \
-         acknowledged records. Then reset the group offsets that lie beyond the new log end.",
+        "Bring back the replicas on BROKERS, with their latest disks. A single node's log names \
+         the remedy. If a cluster has lost those disks for good, or a partition still waits \
+         although all of them are back, `millrace topics elect-leaders --election-type unclean \
+         --topic T --partition N` elects the best log that is left, which can lose acknowledged \
+         records. Then reset the group offsets that lie beyond the new log end.",
     ),
     (
         "partitions_leader_unresponsive",
@@ -376,11 +394,18 @@ mod tests {
                 Reassignment { replicas: vec![1, 2, 3], adding: vec![3], removing: vec![] };
             let info =
                 PartitionInfo { partition: 0, leader: 1, leader_epoch: 0, replicas, isr, offline };
-            let (cluster_id, nodes, brokers, in_sync_min, gaps) = Default::default();
+            let (cluster_id, nodes, brokers, in_sync_min, leaderless, gaps) = Default::default();
             let (partitions, moving) = ([(id.clone(), info)].into(), [(id.clone(), moving)].into());
             let layout = Layout { cluster_id, nodes, partitions, moving };
             let mut found = Diagnosis::default();
-            found.check_partitions(&Survey { layout, quorum: None, brokers, in_sync_min, gaps });
+            found.check_partitions(&Survey {
+                layout,
+                quorum: None,
+                brokers,
+                in_sync_min,
+                leaderless,
+                gaps,
+            });
             found.problems.into_iter().flat_map(|it| it.nodes).collect::<Vec<_>>()
         };
         assert_eq!((lagging(&[1, 2]), lagging(&[1, 3])), (vec![], vec![2]));

@@ -9,7 +9,7 @@ use std::{
 
 use millrace_engine::types::{SetAsideUsage, StalledQueue, TierStatus, lean::LeanCollect};
 use millrace_net::client::{
-    admin::{Admin, LogDir, Quorum, Resource},
+    admin::{Admin, LeaderlessPartitions, LogDir, Quorum, Resource},
     config::ClientConfig,
     error::{ClientError, Kind, Result},
     links::bootstrap,
@@ -41,6 +41,7 @@ pub struct Survey {
     pub brokers: BTreeMap<i32, Result<Disks>>,
     /// `min.insync.replicas` of under-replicated topics, as far as it is known.
     pub in_sync_min: BTreeMap<Arc<str>, usize>,
+    pub leaderless: LeaderlessPartitions,
     /// Why parts of the metadata are missing.
     pub gaps: Vec<ClientError>,
 }
@@ -75,10 +76,19 @@ impl Surveyor {
         let moving = moving.and_then(|it| it.map_err(|error| gaps.push(error)).ok());
         let metadata = admin.metadata(None)?;
         gaps.extend(metadata.topics.values().find_map(|topic| topic.failure()));
+        // The verdicts only explain a problem that is reported without them too.
+        let leaderless = admin.leaderless(&metadata).unwrap_or_default();
         let layout = Layout::new(cluster, fenced, &settings)
             .with_partitions(moving.unwrap_or_default(), metadata);
         let in_sync_min = in_sync_min(&mut admin, &layout);
-        Ok(Survey { brokers: self.ask_brokers(&layout)?, layout, quorum, in_sync_min, gaps })
+        Ok(Survey {
+            brokers: self.ask_brokers(&layout)?,
+            layout,
+            quorum,
+            in_sync_min,
+            leaderless,
+            gaps,
+        })
     }
 
     fn connect(&self, address: String) -> Result<Admin> {

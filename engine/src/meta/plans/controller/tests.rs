@@ -54,7 +54,8 @@ fn round(state: &mut State, alive: &[i32]) -> (i32, Vec<i32>, Vec<i32>) {
     };
     let mut decisions = Decisions::new(state.image(), &liveness);
     alive.iter().for_each(|node| decisions.unfence(NodeId(*node), 7, 1));
-    let bytes = replicated::encode_records(&decisions.finish(false, &|_, _| KnownLogs::default()));
+    let bytes =
+        replicated::encode_records(&decisions.finish(false, &|_, _| KnownLogs::default()).0);
     *state =
         state.with_committed(&replicated::decode_records(&bytes).expect("valid")).expect("valid");
     let partition = &state.image().topic("topic").expect("made").partitions[0];
@@ -194,7 +195,8 @@ fn an_unclean_election_waits_for_a_slow_broker_that_may_have_the_best_log() {
         };
         let mut partition = topic.partitions[0].clone();
         Election { image: state.image(), topic, alive: &[NodeId(1)], logs, allows_unclean: true }
-            .hold(&mut partition);
+            .decide(&partition)
+            .apply(&mut partition);
         partition.leader.0
     };
     assert_eq!(leader(&[(1, 10)], &[1, 3]), -1, "broker 3 has not reported");
@@ -215,7 +217,9 @@ fn a_log_that_extends_the_eligible_one_leads_in_its_place() {
     };
     let hold = |image: &Image, mut partition: PartitionState, logs: &KnownLogs| {
         let (alive, unclean_epoch) = (&[NodeId(1), NodeId(3)], partition.unclean_epoch);
-        Election { image, topic, alive, logs, allows_unclean: false }.hold(&mut partition);
+        Election { image, topic, alive, logs, allows_unclean: false }
+            .decide(&partition)
+            .apply(&mut partition);
         assert_eq!(partition.unclean_epoch, unclean_epoch, "the election is clean");
         partition.leader.0
     };
@@ -281,7 +285,9 @@ fn a_longer_log_must_be_readable_and_have_all_first_records() {
         let reported = vec![(NodeId(1), other), (NodeId(2), ReplicaLog::Missing), (NodeId(3), own)];
         let logs = &KnownLogs { reported, ..KnownLogs::default() };
         let elected = [waiting.clone(), returned.clone()].map(|mut partition| {
-            Election { image, topic, alive, logs, allows_unclean: false }.hold(&mut partition);
+            Election { image, topic, alive, logs, allows_unclean: false }
+                .decide(&partition)
+                .apply(&mut partition);
             partition.leader.0
         });
         assert_eq!(elected, leaders, "{why}");
@@ -296,7 +302,9 @@ fn a_longer_log_must_be_readable_and_have_all_first_records() {
         let reported = vec![(NodeId(1), running), (NodeId(2), fenced), (NodeId(3), own)];
         let (responding, mut partition) = (waiting.replicas.clone(), waiting.clone());
         let logs = &KnownLogs { reported, responding, ..KnownLogs::default() };
-        Election { image, topic, alive, logs, allows_unclean: false }.hold(&mut partition);
+        Election { image, topic, alive, logs, allows_unclean: false }
+            .decide(&partition)
+            .apply(&mut partition);
         assert_eq!(partition.leader.0, leader, "{running:?} and {fenced:?}");
     }
     // Node 2 has reported its log, but cannot lead now.
@@ -310,7 +318,9 @@ fn a_longer_log_must_be_readable_and_have_all_first_records() {
         let reported = vec![(NodeId(1), running), (NodeId(2), absent), (NodeId(3), own)];
         let (logs, mut partition) =
             (&KnownLogs { reported, ..KnownLogs::default() }, returned.clone());
-        Election { image, topic, alive, logs, allows_unclean: false }.hold(&mut partition);
+        Election { image, topic, alive, logs, allows_unclean: false }
+            .decide(&partition)
+            .apply(&mut partition);
         assert_eq!(partition.leader.0, leader, "{running:?} and {absent:?}");
     }
 }
@@ -343,7 +353,9 @@ fn a_truncated_last_replica_is_compared_with_all_others() {
             (&[NodeId(1), NodeId(3)], &KnownLogs { reported, ..KnownLogs::default() });
         let elected = [false, true].map(|allows_unclean| {
             let mut partition = waiting.clone();
-            Election { image, topic, alive, logs, allows_unclean }.hold(&mut partition);
+            Election { image, topic, alive, logs, allows_unclean }
+                .decide(&partition)
+                .apply(&mut partition);
             assert!(partition.leader == NO_LEADER || partition.eligible.is_empty(), "{why}");
             partition.leader.0
         });
@@ -354,7 +366,9 @@ fn a_truncated_last_replica_is_compared_with_all_others() {
         let reported = vec![(NodeId(1), deposed), (NodeId(2), later), (NodeId(3), own)];
         let (alive, logs) = (&waiting.replicas, &KnownLogs { reported, ..KnownLogs::default() });
         let mut partition = waiting.clone();
-        Election { image, topic, alive, logs, allows_unclean: false }.hold(&mut partition);
+        Election { image, topic, alive, logs, allows_unclean: false }
+            .decide(&partition)
+            .apply(&mut partition);
         assert_eq!(partition.leader.0, leader, "{own:?}");
     }
 }

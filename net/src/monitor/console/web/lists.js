@@ -98,13 +98,16 @@ export function drawTopics(topics) {
   pager("topics", topics, topics.total === 0 ? "No topics." : hint);
 }
 
+/** @type {(verdict: string | null) => import("./dom.js").Child} */
+const noLeader = (verdict) => (verdict ? span("verdict", `none, ${verdict}`) : "none");
+
 /** @type {(partitions: Page) => void} */
 export function drawPartitions(partitions) {
   const isTiered = partitions.rows.some((it) => it.remote);
   table("partitions", [
     ["Partition", (it) => String(it.index), "left"],
     ["State", health, "left"],
-    ["Leader", (it) => (it.leader < 0 ? "none" : chip(it.leader)), "left"],
+    ["Leader", (it) => (it.leader < 0 ? noLeader(it.verdict) : chip(it.leader)), "left"],
     ["Replicas", (it) => it.replicas.map((node) => chip(node, it.isr.includes(node))), "left"],
     ["ISR", (it) => it.isr.map((node) => chip(node)), "left"],
     ["Leader epoch", (it) => count(it.epoch)],
