@@ -231,6 +231,9 @@ impl<E: Env> Downstream<E> {
         let partition = self.shard.find(TopicPartition { topic, partition })?;
         let is_follower =
             partition.ask_leader(|leader| leader.has_follower(NodeId(request.node)))?;
+        // A node of a copied cluster has the follower's ID, but not its registration.
+        let image = self.shard.replicator().image();
+        image.broker(NodeId(request.node)).filter(|it| it.incarnation == request.incarnation)?;
         // Followers must not truncate to a log that has lost records.
         let is_whole = !partition.log().may_have_lost_its_end();
         (is_follower && is_whole && partition.epoch().0 == request.leader_epoch)
