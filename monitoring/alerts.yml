@@ -92,6 +92,7 @@ groups:
 
       - alert: MillraceRecordsSetAside
         expr: millrace_set_aside_bytes > 0
+        for: 15m
         labels:
           severity: warning
         annotations:
@@ -100,11 +101,12 @@ groups:
 
       - alert: MillraceSetAsideOverBudget
         expr: millrace_set_aside_bytes > millrace_set_aside_max_bytes
+        for: 15m
         labels:
           severity: critical
         annotations:
           summary: "The set-aside records on {{ $labels.instance }} exceed their budget"
-          description: "Followers that must set more aside stay out of sync. Discard some with `millrace log set-aside`, or move them to another disk."
+          description: "They can fill the disk. Discard some with `millrace log set-aside`, or move them to another disk."
 
       - alert: MillraceDiskFailed
         expr: millrace_disk_failed == 1

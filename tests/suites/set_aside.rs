@@ -1,4 +1,5 @@
-//! Records that a broker may not delete are kept, reported, restored and discarded.
+//! Records that a broker may not delete are kept, reported, restored and discarded. A cluster
+//! member releases them once they are safe elsewhere or deleted.
 
 use std::{
     fs,
@@ -17,8 +18,10 @@ use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
     cluster::{Cluster, eventually},
     cluster_admin::STEADY,
+    cluster_records,
     command::{done, done_saying, failed, run},
     kernel::Signal,
+    mount::{Mount, may_mount_with},
     port::free_port,
     wire::Connection,
 };
@@ -36,6 +39,30 @@ fn list(dir: &Path) -> Vec<Vec<String>> {
 fn count(dir: &Path, suffix: &str) -> usize {
     let entries = fs::read_dir(dir).expect("listed").flatten();
     entries.filter(|it| it.file_name().to_string_lossy().ends_with(suffix)).count()
+}
+
+fn wait_for_releases(cluster: &mut Cluster, node: i32, count: usize) {
+    let node = cluster.node(node);
+    eventually("the releases", || {
+        (node.log().matches("released /").count() == count).then_some(())
+    });
+}
+
+/// Waits until the broker has found so many directories to differ from their replicas.
+fn wait_for_comparisons(dir: &Path, count: usize) {
+    eventually("the comparisons", || {
+        let entries = fs::read_dir(dir).expect("listed").flatten();
+        (entries.filter(|it| it.path().join("differs-from").exists()).count() == count)
+            .then_some(())
+    });
+}
+
+fn assert_healed(cluster: &mut Cluster) {
+    eventually("it is healthy with nothing set aside", || {
+        let output = run(&["cluster", "health", "--json", "-b", &cluster.bootstrap()], "");
+        let is_clear = !String::from_utf8_lossy(&output.stdout).contains("set-aside");
+        (output.status.success() && is_clear).then_some(())
+    });
 }
 
 fn producer(id: i64) -> ProducerIdAndEpoch {
@@ -234,7 +261,7 @@ fn a_broker_deletes_only_what_it_has_seen_deleted() {
 }
 
 #[test]
-fn a_corrupt_replica_waits_while_the_budget_is_exceeded() {
+fn a_corrupt_replica_is_copied_and_released_although_the_budget_is_exceeded() {
     let mut cluster = Cluster::start_steady(&[("millrace.set.aside.max.bytes", "10")]);
     cluster.create_topic("t", &[&[1, 2], &[1, 2]], &[]);
     cluster.append("t", &[("", "precious")]);
@@ -245,17 +272,14 @@ fn a_corrupt_replica_waits_while_the_budget_is_exceeded() {
     fs::remove_file(data.join("t-0").join(FIRST)).expect("our own file");
     fs::write(data.join("t-1/partition.metadata"), "corrupt").expect("our own file");
     cluster.node(2).start();
-    eventually("it waits", || {
-        assert_eq!(count(&data, "-corrupt"), 0);
-        cluster.node(2).log().contains("exceed millrace.set.aside.max.bytes").then_some(())
-    });
-    assert!(run(&["log", "set-aside", "discard", "--yes", &path], "").status.success());
     cluster.wait_for_isr("t", &[1, 2]);
-    eventually("both are replaced", || (count(&data, "-corrupt") == 2).then_some(()));
+    wait_for_releases(&mut cluster, 2, 2);
+    assert_eq!(count(&data, "-corrupt"), 0);
+    assert!(Path::new(&path).exists());
 }
 
 #[test]
-fn a_diverged_replica_waits_for_the_budget_and_its_records_can_be_restored() {
+fn a_diverged_replica_rejoins_over_the_budget_and_keeps_its_records_until_they_are_restored() {
     let mut cluster = Cluster::start_steady(&[("millrace.set.aside.max.bytes", "10")]);
     cluster.create_topic("t", &[&[1, 2]], &[]);
     cluster.append("t", &[("", "both")]);
@@ -270,13 +294,139 @@ fn a_diverged_replica_waits_for_the_budget_and_its_records_can_be_restored() {
     let data = cluster.node(1).data_dir().to_owned();
     let path = plant(&data, &batch(0, None, None, Codec::None));
     cluster.node(1).start();
-    let waits = "exceed millrace.set.aside.max.bytes";
-    eventually("it waits", || cluster.node(1).log().contains(waits).then_some(()));
-    assert_eq!(count(&data, "-diverged"), 1);
-    assert!(run(&["log", "set-aside", "discard", "--yes", &path], "").status.success());
     cluster.wait_for_isr("t", &[1, 2]);
+    assert!(run(&["log", "set-aside", "discard", "--yes", &path], "").status.success());
+    wait_for_comparisons(&data, 1);
     let (row, flags) = (list(&data).remove(0), ["--topic", "t", "-b", &cluster.bootstrap()]);
     let output = run(&[&["log", "set-aside", "restore", &row[6]], &flags[..]].concat(), "");
     assert!(output.status.success(), "{output:?}");
     assert_eq!(cluster.values("t"), ["both", "new", "last copy"]);
+    wait_for_releases(&mut cluster, 1, 1);
+}
+
+const COMPACTED: [(&str, &str); 4] = [
+    ("cleanup.policy", "compact"),
+    ("segment.ms", "1"),
+    ("min.cleanable.dirty.ratio", "0"),
+    ("delete.retention.ms", "0"),
+];
+
+/// Three nodes, of which only the first is a voter.
+fn start_with_one_voter(settings: &[(&str, &str)]) -> Cluster {
+    let settings = [&STEADY, settings, &[("log.cleaner.backoff.ms", "100")]].concat();
+    let mut cluster = Cluster::configure(&["127.0.0.1"; 3], 1, &settings);
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    cluster
+}
+
+/// Writes until the node has compacted `text` away.
+fn compact_away(cluster: &mut Cluster, node: i32, topic: &str, text: &str) {
+    let has_it =
+        |file| fs::read(file).map_or(true, |it| String::from_utf8_lossy(&it).contains(text));
+    eventually("compaction", || {
+        cluster.send(topic, &cluster_records::batch((-1, -1), &[("filler", "filler")]));
+        (!cluster.node(node).segments(&format!("{topic}-0")).into_iter().any(has_it)).then_some(())
+    });
+}
+
+fn return_late(settings: &[(&str, &str)]) {
+    let (mut cluster, topics) = (start_with_one_voter(settings), ["deleted", "replaced"]);
+    for topic in topics {
+        cluster.create_topic(topic, &[&[2, 3]], &COMPACTED);
+        for record in [("stays", "stays"), ("k0", "<old>")] {
+            cluster.send(topic, &cluster_records::batch((-1, -1), &[record]));
+        }
+    }
+    [3, 2].into_iter().for_each(|id| assert!(cluster.node(id).stop(Signal::Terminate).success()));
+    cluster.node(2).start();
+    cluster.send("deleted", &batch(0, None, None, Codec::None));
+    cluster.append("replaced", &[("k0", "new")]);
+    // With its tombstone, the last trace of the key is gone.
+    compact_away(&mut cluster, 2, "deleted", "\x04k0");
+    compact_away(&mut cluster, 2, "replaced", "<old>");
+    cluster.node(3).start();
+    topics.iter().for_each(|topic| _ = cluster.wait_for_isr(topic, &[2, 3]));
+    assert_healed(&mut cluster);
+    wait_for_releases(&mut cluster, 3, 2);
+}
+
+#[test]
+fn a_node_that_returns_after_a_compaction_ends_healthy_whatever_its_budget() {
+    return_late(&[("millrace.set.aside.max.bytes", "10")]);
+}
+
+#[test]
+#[ignore = "the same with the default budget"]
+fn a_node_that_returns_after_a_compaction_ends_healthy() {
+    return_late(&[]);
+}
+
+#[test]
+fn records_that_a_restored_leader_lacks_stay_until_they_are_resent_replaced_or_deleted() {
+    let mut cluster = start_with_one_voter(&[]);
+    let topics = ["dropped", "replaced", "resent", "trimmed"];
+    for topic in topics {
+        // Without an fsync, a follower gives up committed records instead of refusing its leader.
+        let compacted = COMPACTED.into_iter().filter(|_| topic == "replaced");
+        let settings: Vec<_> = compacted.chain([("flush.messages", "2")]).collect();
+        cluster.create_topic(topic, &[&[2, 3]], &settings);
+        cluster.append(topic, &[("first", "<first>")]);
+    }
+    let [leader, follower] = [2, 3].map(|id| cluster.node(id).data_dir().to_owned());
+    let restart_leader = |cluster: &mut Cluster, script: &str| {
+        assert!(cluster.node(2).stop(Signal::Terminate).success());
+        let status = Command::new("sh").args(["-c", script]).current_dir(&leader).status();
+        assert!(status.expect("sh").success());
+        cluster.node(2).start();
+    };
+    restart_leader(&mut cluster, "tar cSf ../backup.tar *-0");
+    let precious = cluster_records::batch((-1, -1), &[("key", "<precious>")]);
+    for topic in topics {
+        cluster.wait_for_isr(topic, &[2, 3]);
+        cluster.send(topic, &precious);
+    }
+    assert!(cluster.node(3).stop(Signal::Terminate).success());
+    restart_leader(&mut cluster, "rm -r *-0 && tar xf ../backup.tar");
+    topics.iter().for_each(|topic| _ = cluster.append(topic, &[("first", "other")]));
+    compact_away(&mut cluster, 2, "replaced", "<first>");
+    cluster.node(3).start();
+    wait_for_comparisons(&follower, topics.len());
+    for (released, topic) in topics.into_iter().enumerate() {
+        let kept: Vec<_> = list(&follower).into_iter().map(|mut row| row.remove(0)).collect();
+        assert_eq!(kept, topics[released..]);
+        match topic {
+            "replaced" => _ = cluster.append(topic, &[("key", "newer")]),
+            "resent" => _ = cluster.send(topic, &precious),
+            "trimmed" => _ = cluster.admin().delete_records(topic, 0, 2).expect("deleted"),
+            _ => {
+                let link = Connection::open(cluster.node(1).address());
+                link.and_then(|mut it| it.delete_topic(topic)).expect("deleted");
+            }
+        }
+        wait_for_releases(&mut cluster, 3, released + 1);
+    }
+}
+
+#[test]
+fn a_replica_that_takes_over_half_of_its_disk_is_repaired_without_filling_it() {
+    if !may_mount_with(&[]) {
+        return;
+    }
+    let (disk, settings) = (Mount::tmpfs("size=96m"), [("millrace.journal.bytes", "0")]);
+    let mut cluster = Cluster::configure(&["127.0.0.1"; 2], 1, &[&STEADY[..], &settings].concat());
+    cluster.node(2).set("log.dirs", &disk.path().to_string_lossy());
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    cluster.create_topic("large", &[&[1, 2]], &[("segment.bytes", "2097152")]);
+    let large = cluster_records::batch((-1, -1), &[("", &"x".repeat(1_000_000))]);
+    (0..54).for_each(|_| _ = cluster.send("large", &large));
+    assert!(cluster.node(2).stop(Signal::Terminate).success());
+    fs::remove_file(disk.path().join("large-0").join(FIRST)).expect("our own file");
+    cluster.node(2).start();
+    cluster.wait_for_isr("large", &[1, 2]);
+    assert_healed(&mut cluster);
+    cluster.wait_for_equal_replicas("large-0", &[1, 2]);
+    let log = cluster.node(2).log();
+    assert!(!log.contains("space") && !log.contains("full"), "{log}");
 }

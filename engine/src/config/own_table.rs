@@ -154,8 +154,8 @@ pub(super) const OWN: &[Definition] = &[
         "The time between two scrubs of all logs. The first starts within ten minutes of startup."),
     row("millrace.set.aside.max.bytes", Rule::Integer(Long, -1, MAX), Some("-1"),
         "The budget for set-aside records in each data directory, or -1 for a tenth of its file \
-         system. Above it nothing is deleted: `millrace cluster health` fails, and followers wait \
-         instead of setting more aside."),
+         system. Above it `millrace cluster health` fails. The budget deletes nothing, and stops \
+         no replica."),
     row("millrace.shards", Rule::Integer(Int, 0, SHARDS_MAX), Some("0"),
         "The number of shards. Each is a thread, pinned to its own share of the CPUs unless a \
          cgroup CPU quota is below their number. 0 means one per CPU, or the quota rounded up if \

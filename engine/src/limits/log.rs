@@ -67,8 +67,21 @@ pub(crate) const SALVAGE_WASTE_TIMES: u64 = 4;
 /// By default, set-aside records may take the size of their file system divided by this.
 pub(crate) const SET_ASIDE_SHARE: u64 = 10;
 
-/// How often waiting followers measure the set-aside records again, in nanoseconds.
-pub(crate) const SET_ASIDE_RECHECK_NS: u64 = 1_000_000_000;
+/// How often a cluster member looks for set-aside directories that no repair has announced.
+pub(crate) const SET_ASIDE_LIST_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The first and the longest pause between two comparisons of such a directory with its replica.
+pub(crate) const SET_ASIDE_BACKOFF: (Duration, Duration) =
+    (Duration::from_millis(500), Duration::from_secs(6 * 3600));
+
+/// The most set-aside records that are searched for at other offsets. Each takes up to 200 bytes.
+pub(crate) const SET_ASIDE_SEARCH_RECORDS: usize = 1 << 18;
+
+/// The most bytes of a log that such a search reads.
+pub(crate) const SET_ASIDE_SEARCH_BYTES: usize = 1 << 30;
+
+/// One step of all copies that replace set-aside logs takes the free space divided by this.
+pub(crate) const COPY_STEP_SHARE: u64 = 4;
 
 /// A node remembers at least so many of the last deletions of topics and of its own replicas.
 pub(crate) const REMOVALS_KEPT: usize = 100_000;

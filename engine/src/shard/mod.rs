@@ -188,7 +188,6 @@ struct Inner<E: Env> {
     replicator: OnceCell<replication::Replicator<E>>,
     directories: Rc<directories::Directories<E>>,
     leftovers: directories::leftovers::Leftovers<E>,
-    set_aside: Rc<directories::set_aside::SetAside<E>>,
     applied: lifecycle::images::Applied<E>,
     moves: lifecycle::moving::Moves<E>,
     recovered: Cell<lifecycle::recovered::Recovered>,

@@ -19,7 +19,7 @@ impl SetAsideUsage {
         Self { entries, bytes, max_bytes }
     }
 
-    /// Whether followers wait instead of setting more aside.
+    /// Whether they exceed the budget, which makes `cluster health` fail.
     #[must_use]
     pub fn is_over_budget(self) -> bool {
         self.bytes > self.max_bytes

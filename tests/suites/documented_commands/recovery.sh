@@ -49,7 +49,7 @@ inline 'millrace cluster status'
 run 'elect-leaders --election-type unclean' 's/ T / orders /; s/ N$/ 0/'
 eventually has_records 10 orders
 
-aside=data-1/orders-0.0123456789abcdef-diverged
+aside=data-1/orders-0.0000000000000000-diverged
 mkdir "$aside"
 cp data-1/orders-0/*.log "$aside"
 run 'set-aside list' "s/millrace-data/data-1/; s|discard PATH|& --yes|; s|PATH|$aside|"

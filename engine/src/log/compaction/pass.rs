@@ -188,7 +188,16 @@ impl<E: Env> Pass<'_, E> {
             now_ms: self.shared.volume.guarded_wall_ms(),
             delete_retention_ms,
             named,
+            epoch_ends: self.epoch_ends(end),
         }
+    }
+
+    /// A truncation can make `end` the end of an epoch later.
+    fn epoch_ends(&self, end: Offset) -> Vec<Offset> {
+        let (state, is_replica) =
+            (self.shared.state.borrow(), self.shared.volume.interruption().is_some());
+        let starts = state.epochs.entries().starts().iter().map(|(_, start)| *start);
+        starts.filter(|start| *start < end).chain([end]).filter(|_| is_replica).collect()
     }
 
     /// Cleans all segments that begin before `end`.

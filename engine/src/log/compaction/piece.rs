@@ -51,6 +51,9 @@ pub(super) struct Rules {
     pub(super) delete_retention_ms: i64,
     /// First offsets of the batches that the producers' state names, ascending.
     pub(super) named: Vec<Offset>,
+    /// Where a replica's leader epochs end, ascending. The batch before each keeps its header, so
+    /// that a copy of the log still shows how far each epoch went.
+    pub(super) epoch_ends: Vec<Offset>,
 }
 
 /// What is left of a piece.
@@ -161,11 +164,12 @@ pub(super) fn clean(
             continue;
         }
         let named = rules.named.binary_search(&header.base_offset).is_ok();
+        let ends_epoch = rules.epoch_ends.binary_search(&header.next_offset()).is_ok();
         let horizon_ms = rules.now_ms.saturating_add(rules.delete_retention_ms);
         let remains = Remains {
             // Time is counted from when nothing older of the key is left.
             horizon_ms: (header.next_offset() <= rules.end).then_some(horizon_ms),
-            keep_empty: named || header.next_offset() == last,
+            keep_empty: named || ends_epoch || header.next_offset() == last,
             cap_bytes: DECOMPRESSED_BATCH_CAP_BYTES,
         };
         let is_aborted = rules.outcomes.is_aborted(&header);

@@ -106,6 +106,22 @@ async fn shrink<E: Env>(
     permit.shrink(file, 0, should_continue).await.unwrap_or(0)
 }
 
+/// Deletes a segment of a directory that no log has open, and waits until its space is free.
+pub(crate) async fn remove_segment<E: Env>(
+    volume: &Volume<E>,
+    dir: &Path,
+    base: Offset,
+) -> io::Result<()> {
+    let disk = volume.disk();
+    files::rename_segment_files(disk, dir, base).await?;
+    disk.sync_dir(dir).await?;
+    let mut permit = ReclaimPermit::without_queueing(volume);
+    let file = open_to_shrink(disk, &dir.join(file_name(base, LOG_SUFFIX) + DELETED_SUFFIX)).await;
+    let left_bytes = shrink(&mut permit, file.as_ref(), || true).await;
+    drop(file);
+    permit.free(left_bytes, files::unlink_renamed(disk, dir, base)).await
+}
+
 /// A name for the directory `name` under which a startup removes it; `id` tells several apart.
 pub(crate) fn deleted_name(name: &str, id: u64) -> String {
     name_aside(name, &format!(".{id:016x}{DELETED_DIRECTORY_SUFFIX}"))

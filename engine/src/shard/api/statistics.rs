@@ -30,7 +30,7 @@ pub struct LogSample {
 impl<E: Env> Shard<E> {
     /// Measures what all shards have set aside in the log directory `at`, if it can be read.
     pub async fn set_aside_usage(&self, at: usize) -> Option<SetAsideUsage> {
-        self.inner.set_aside.usage(at).await
+        self.inner.directories.set_aside_usage(at).await
     }
 
     /// What this shard has done outside requests.

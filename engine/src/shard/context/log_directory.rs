@@ -16,8 +16,6 @@ pub struct LogDirectory<E: Env> {
     pub(in crate::shard) volume: Volume<E>,
     /// Partitions of this shard that are open in it.
     pub(in crate::shard) partitions: Cell<usize>,
-    /// When its set-aside records were last measured, if they were over their budget then.
-    pub(in crate::shard) over_budget_ns: Cell<Option<u64>>,
 }
 
 impl<E: Env> LogDirectory<E> {
@@ -27,8 +25,7 @@ impl<E: Env> LogDirectory<E> {
     pub fn new(env: &E, pool: &Pool, path: PathBuf, disk: E::Disk, health: DiskHealth) -> Self {
         let tail_budget_bytes = pool.budget_bytes() / limits::TAIL_BUDGET_SHARE;
         let volume = Volume::new(env.clone(), disk, health, tail_budget_bytes);
-        let (partitions, over_budget_ns) = Default::default();
-        Self { path, disk: volume.disk().clone(), volume, partitions, over_budget_ns }
+        Self { path, disk: volume.disk().clone(), volume, partitions: Cell::new(0) }
     }
 
     /// Lets the shard keep journals here. [`crate::log::replay_journals`] must have run before.

@@ -42,7 +42,6 @@ impl<E: Env> Shard<E> {
             inner.partitions.clone(),
             inner.unopened.clone(),
             inner.directories.clone(),
-            inner.set_aside.clone(),
             inner.replicator.get().map(|it| it.repairs().clone()),
             Rc::new(self.clone()),
         )

@@ -12,7 +12,7 @@ use crate::{
     meta::Topic,
     shard::{
         context::Context,
-        directories::{Directories, set_aside::SetAside, strays::rename},
+        directories::{Directories, strays::rename},
         failure::Failure,
         partition::{Partition, table::Table, unopened::Unopened},
         replication::repair::{RepairKind, Repairs},
@@ -39,7 +39,6 @@ pub(super) struct Repairer<E: Env> {
     partitions: Rc<Table<E>>,
     unopened: Rc<Unopened>,
     directories: Rc<Directories<E>>,
-    set_aside: Rc<SetAside<E>>,
     /// A single node has no followers, and therefore no schedule.
     schedule: Option<Rc<Repairs<E>>>,
     opener: Rc<dyn Opener>,
@@ -51,11 +50,10 @@ impl<E: Env> Repairer<E> {
         partitions: Rc<Table<E>>,
         unopened: Rc<Unopened>,
         directories: Rc<Directories<E>>,
-        set_aside: Rc<SetAside<E>>,
         schedule: Option<Rc<Repairs<E>>>,
         opener: Rc<dyn Opener>,
     ) -> Self {
-        Self { context, partitions, unopened, directories, set_aside, schedule, opener }
+        Self { context, partitions, unopened, directories, schedule, opener }
     }
 
     /// Carries out all repairs that wait, several at a time.
@@ -79,14 +77,7 @@ impl<E: Env> Repairer<E> {
     }
 
     async fn repair(&self, schedule: &Repairs<E>, id: TopicPartition) {
-        // Measuring takes time, so it comes before the check of the leader epoch.
-        let at =
-            self.partitions.find(id).filter(|it| schedule.sets_aside(it)).map(|it| it.directory());
-        let is_allowed = match at {
-            Some(at) => self.set_aside.may_grow(at).await,
-            None => true,
-        };
-        if let Some(kind) = schedule.take(id).filter(|_| is_allowed) {
+        if let Some(kind) = schedule.take(id) {
             self.partitions
                 .find(id)
                 .filter(|it| self.can_repair(it, kind))
@@ -167,7 +158,20 @@ impl<E: Env> Repairer<E> {
         if let Some(schedule) = self.schedule.as_ref().filter(|_| kind == RepairKind::Rebuild) {
             schedule.faults().clear(id);
         }
+        if keeps_records || kind == RepairKind::Rebuild {
+            self.note_set_aside(id, at, !matches!(kind, RepairKind::Truncate(_))).await;
+        }
         self.opener.open_repaired(topic, id, directory).await;
+    }
+
+    /// Tells the releaser of new records in the log directory `at`. If a whole log does not fit
+    /// there twice, its new copy waits for the releaser.
+    async fn note_set_aside(&self, id: TopicPartition, at: usize, is_whole: bool) {
+        let Some(schedule) = &self.schedule else { return };
+        if is_whole && self.directories.lacks_space_for_copies(at).await {
+            schedule.copy_limits().set(id, Some(Offset(0)));
+        }
+        schedule.has_set_aside().fire();
     }
 
     /// Returns the log directory of the new log, if there is one.
@@ -215,7 +219,7 @@ impl<E: Env> Repairer<E> {
         let name = self.context.name_of(id);
         for (at, directory) in self.context.directories().iter().enumerate() {
             let is_here = directory.disk.file_length(&directory.path.join(&name)).await.is_ok();
-            if !is_here || !self.set_aside.may_grow(at).await || !schedule.is_replaceable(id) {
+            if !is_here || !schedule.is_replaceable(id) {
                 continue;
             }
             let aside = directory.path.join(corrupt_name(&name, self.context.env().next_u64()));
@@ -223,9 +227,10 @@ impl<E: Env> Repairer<E> {
             if rename(&directory.disk, &directory.path.join(&name), &aside).await.is_ok() {
                 crate::notice!(
                     "millrace: copying {name} from its leader; the corrupt log stays in {} until \
-                     you delete it",
+                     the copy has its records",
                     aside.display()
                 );
+                self.note_set_aside(id, at, true).await;
             }
         }
     }

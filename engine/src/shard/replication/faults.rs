@@ -128,7 +128,7 @@ impl<E: Env> Faults<E> {
         }
     }
 
-    pub(super) fn has(&self, id: TopicPartition) -> bool {
+    pub(in crate::shard) fn has(&self, id: TopicPartition) -> bool {
         self.known.borrow().contains_key(&id)
     }
 

@@ -12,11 +12,13 @@
 //! - `proofs`: whether a follower deletes the records that it drops, or sets them aside.
 //! - `refusals`: followers that keep committed records which their leader lacks.
 //! - `repair`: the followers' logs that are to be truncated or started again.
+//! - `copy_limits`: the pauses of a new copy on a disk that also holds the old one.
 //!
 //! The decisions are in `crate::replica`. Roles change as soon as an image arrives, ahead of the
 //! queue that opens and deletes partitions, because that queue waits for disks.
 
 mod calls;
+mod copy_limits;
 mod downstream;
 pub(super) mod faults;
 mod feed;

@@ -4,6 +4,7 @@
 //! Nobody can replace the disk under a running broker. A leader that has been in sync since some
 //! leader epoch, without a restart, therefore has every committed record of that epoch and of later
 //! ones. What it lacks of these epochs was never committed. It cannot say that of earlier epochs.
+//! A follower that joins this leader's ISR has the same records, and inherits the proof.
 
 use std::{
     cell::RefCell,
@@ -22,8 +23,10 @@ use crate::{
 
 #[derive(Default)]
 pub(super) struct Proofs {
-    /// The leader epoch in which each replica joined the ISR. It has been electable ever since.
+    /// The leader epoch from which each electable replica has every committed record.
     in_sync_since: RefCell<BTreeMap<TopicPartition, LeaderEpoch>>,
+    /// The epoch of the leader that has accepted each follower, and that leader's proof.
+    inheritable: RefCell<BTreeMap<TopicPartition, (LeaderEpoch, LeaderEpoch)>>,
     /// The followers whose next repair must keep the records that it removes.
     unproven: RefCell<BTreeSet<TopicPartition>>,
 }
@@ -34,21 +37,34 @@ impl Proofs {
         assert!(state.replicas.contains(&own), "only a replica is in sync");
         let mut all = self.in_sync_since.borrow_mut();
         if state.isr.contains(&own) {
-            let since = all.entry(id).or_insert(state.leader_epoch);
+            let offered = self.inheritable.borrow_mut().remove(&id);
+            let inherited = offered.filter(|(epoch, _)| *epoch == state.leader_epoch);
+            let since = all.entry(id).or_insert(inherited.map_or(state.leader_epoch, |it| it.1));
             *since = state.unclean_epoch.unwrap_or(*since).max(*since);
         } else if !state.is_electable(own) {
             all.remove(&id);
         }
     }
 
+    /// Notes the proof of the leader that has accepted a follower's log.
+    pub(super) fn note_leader<E: Env>(&self, partition: &Partition<E>, since: Option<LeaderEpoch>) {
+        let mut all = self.inheritable.borrow_mut();
+        match since {
+            Some(since) => all.insert(partition.id, (partition.epoch(), since)),
+            None => all.remove(&partition.id),
+        };
+    }
+
     /// The replica may have lost records, so its past proves nothing.
     pub(super) fn withdraw(&self, id: TopicPartition) {
         self.in_sync_since.borrow_mut().remove(&id);
+        self.inheritable.borrow_mut().remove(&id);
     }
 
     /// Forgets the replicas that have left this node.
     pub(super) fn expire(&self, image: &Image) {
         self.in_sync_since.borrow_mut().retain(|id, _| hosted(image, *id).is_some());
+        self.inheritable.borrow_mut().retain(|id, _| hosted(image, *id).is_some());
         self.unproven.borrow_mut().retain(|id| hosted(image, *id).is_some());
     }
 

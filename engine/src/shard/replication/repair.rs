@@ -4,7 +4,9 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
-use super::{NewestImage, TableChanges, faults::Faults, hosted, proofs::Proofs};
+use super::{
+    NewestImage, TableChanges, copy_limits::CopyLimits, faults::Faults, hosted, proofs::Proofs,
+};
 use crate::{
     io::Env,
     limits::REPAIRS_AT_ONCE,
@@ -12,11 +14,13 @@ use crate::{
     shard::{
         context::Context,
         partition::{Partition, events::FaultKind},
+        sync::signal::Signal,
     },
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
-const KEPT: &str = "they are set aside, and `millrace log set-aside list` shows them";
+const KEPT: &str = "they are set aside until they are known to be safe or deleted, and \
+                    `millrace log set-aside list` shows them";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::shard) enum RepairKind {
@@ -39,6 +43,8 @@ pub(in crate::shard) struct Repairs<E: Env> {
     proofs: Rc<Proofs>,
     faults: Rc<Faults<E>>,
     scheduled: RefCell<BTreeMap<TopicPartition, Repair>>,
+    copy_limits: CopyLimits,
+    has_set_aside: Signal,
 }
 
 impl<E: Env> Repairs<E> {
@@ -48,7 +54,8 @@ impl<E: Env> Repairs<E> {
         proofs: Rc<Proofs>,
         faults: Rc<Faults<E>>,
     ) -> Self {
-        Self { context, image, proofs, faults, scheduled: RefCell::default() }
+        let (scheduled, copy_limits, has_set_aside) = Default::default();
+        Self { context, image, proofs, faults, scheduled, copy_limits, has_set_aside }
     }
 
     pub(in crate::shard) fn faults(&self) -> &Faults<E> {
@@ -96,10 +103,24 @@ impl<E: Env> Repairs<E> {
         self.scheduled.borrow().keys().take(REPAIRS_AT_ONCE).copied().collect()
     }
 
-    /// Whether the scheduled repair of `partition` adds to the set-aside records.
-    pub(in crate::shard) fn sets_aside(&self, partition: &Partition<E>) -> bool {
-        let repair = self.scheduled.borrow().get(&partition.id).copied();
-        repair.is_some_and(|it| it.0 == RepairKind::Rebuild || self.must_keep_records(partition.id))
+    pub(in crate::shard) fn copy_limits(&self) -> &CopyLimits {
+        &self.copy_limits
+    }
+
+    /// The signal that a repair has set records aside.
+    pub(in crate::shard) fn has_set_aside(&self) -> &Signal {
+        &self.has_set_aside
+    }
+
+    /// Whether a follower must wait until more of its old log has been deleted.
+    pub(super) fn pauses_copy(&self, partition: &Partition<E>) -> bool {
+        self.copy_limits.is_reached(partition) && self.is_behind(partition.id)
+    }
+
+    /// Whether this node has a replica of `id` that is not in the ISR.
+    pub(in crate::shard) fn is_behind(&self, id: TopicPartition) -> bool {
+        let image = self.image.get();
+        hosted(&image, id).is_some_and(|state| !state.isr.contains(&image.node_id()))
     }
 
     /// Takes the repair of `id` off the schedule. It is `None` if its leader epoch has ended.
@@ -131,7 +152,7 @@ impl<E: Env> Repairs<E> {
         match kind {
             RepairKind::Rebuild => crate::notice!(
                 "millrace: copying {name} from its leader; the corrupt log stays in a directory \
-                 that ends in -corrupt until you delete it"
+                 that ends in -corrupt until the copy has its records"
             ),
             _ if from == end => {}
             _ if is_kept && unclean_epoch > log.latest_epoch() => crate::notice!(

@@ -84,6 +84,7 @@ impl<E: Env> Shard<E> {
         }
         let may_follow = !replicator.faults.has(id)
             && !replicator.refusals.has(id)
+            && !replicator.repairs.pauses_copy(partition)
             && (!is_same_epoch || partition.tier().gate().deferred_restart().is_none())
             && partition.log().failure().is_none();
         let leader = image.broker(state.leader).filter(|it| it.node != own && may_follow);

@@ -196,6 +196,9 @@ impl<E: Env> Subscription<E> {
                     if partition.tier().gate().may_adopt(Offset(log_start)) {
                         self.adopt_start(shard, &partition);
                     }
+                    if shard.replicator().repairs.pauses_copy(&partition) {
+                        partition.resign();
+                    }
                 }
                 if is_planted(AnyBug::FollowOldLeader) {
                     self.request_turn();
@@ -213,6 +216,7 @@ impl<E: Env> Subscription<E> {
     fn accept(self: &Rc<Self>, shard: &Shard<E>, compacted_end: Offset) {
         let Some(partition) = self.partition() else { return };
         shard.replicator().refusals.resolve(partition.id);
+        shard.replicator().proofs.note_leader(&partition, self.leader_since.get());
         let is_dense = compacted_end <= partition.log().offsets().log_end();
         partition.note_copy((!is_dense).then_some((self.leader, compacted_end)));
         self.phase.set(if is_dense { Phase::Copying } else { Phase::Preparing });

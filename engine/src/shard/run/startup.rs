@@ -13,7 +13,7 @@ use crate::{
         api::connections::Connections,
         context::Context,
         delivery::Deliveries,
-        directories::{Directories, leftovers::Leftovers, set_aside::SetAside},
+        directories::{Directories, leftovers::Leftovers, set_aside::releaser::Releaser},
         groups,
         lifecycle::{images::Applied, moving::Moves},
         messaging::{message::ShardMessage, outlet::Outlet, postbox::Postbox},
@@ -67,17 +67,21 @@ impl<E: Env> Shard<E> {
         let vitals = Vitals::new(self.id(), disks.collect());
         let (inner, history) = (&self.inner, replication.history);
         let replicator = Replicator::new(replication, vitals, &inner.context, &inner.partitions);
-        let faults = inner.replicator.get_or_init(|| replicator).repairs().faults();
+        let repairs = inner.replicator.get_or_init(|| replicator).repairs();
         #[cfg(feature = "fake-io")]
         self.end_with_its_tasks();
         let list = inner.directories.list();
         list.read(|id| self.owner(id) == self.id()).await;
         let has_known_disks = history.is_known_to_cluster && history.loss != Loss::Any;
         let is_new = |id| has_known_disks && list.is_unlisted(id);
-        faults.expect_replicas(history.loss, |topic| self.owned(topic).collect(), is_new).await;
+        let owned = |topic: &_| self.owned(topic).collect();
+        repairs.faults().expect_replicas(history.loss, owned, is_new).await;
         self.open_partitions().await;
         self.env().spawn(self.clone().run_unstall());
         self.env().spawn(self.clone().run_replication());
+        let (partitions, directories) = (inner.partitions.clone(), inner.directories.clone());
+        let releaser = Releaser::new(partitions, directories, repairs.clone(), self.count());
+        self.env().spawn_background(Box::pin(releaser.run()));
     }
 
     /// As [`Shard::start_with`] in a world without other shards, which has no messages to take.
@@ -133,7 +137,6 @@ impl<E: Env> Shard<E> {
         let deliveries = Deliveries::new(context.clone(), partitions.clone(), unopened.clone());
         let directories = Rc::new(Directories::new(context.clone(), unopened.clone()));
         let leftovers = Leftovers::new(context.clone(), directories.clone());
-        let set_aside = Rc::new(SetAside::new(context.clone()));
         let inner = Inner {
             count,
             partitions,
@@ -146,7 +149,6 @@ impl<E: Env> Shard<E> {
             replicator: OnceCell::new(),
             directories,
             leftovers,
-            set_aside,
             applied: Applied::new(id, count),
             moves: Moves::default(),
             recovered: Cell::default(),

@@ -193,8 +193,9 @@ impl Diagnosis {
         let list = format!("Run `millrace log set-aside list {dir}` on its host.");
         if usage.is_over_budget() {
             let advice = format!(
-                "Followers that must set more aside stay out of sync. {list} Restore what you \
-                 need and discard it, or raise millrace.set.aside.max.bytes."
+                "A cluster member releases those that it finds in its replicas once these are in \
+                 sync. Others may be the last copy. {list} Restore what you need and discard it, \
+                 or raise millrace.set.aside.max.bytes."
             );
             self.add("set_aside_over_budget", [id], message, &advice);
         } else if usage.entries > 0 {

@@ -49,6 +49,7 @@ fn rules(piece: &[u8], keys_bytes: u64) -> Rules {
     let learned = learn(&mut map, &Outcomes::default(), piece, Offset(0)).expect("good");
     let (now_ms, delete_retention_ms) = (5_000, 1_000);
     Rules {
+        epoch_ends: Vec::new(),
         map,
         outcomes: Outcomes::default(),
         end: learned.end,

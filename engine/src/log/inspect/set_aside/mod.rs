@@ -15,7 +15,15 @@ pub use self::{
 };
 use super::partition_named;
 pub use crate::log::format::set_aside::Reason;
-use crate::{io::Disk, log::maintenance::delete::deleted_name};
+use crate::{
+    io::{Disk, Env},
+    log::{
+        maintenance::delete::{deleted_name, remove_segment},
+        recovery::inventory,
+        state::volume::Volume,
+    },
+    types::Offset,
+};
 
 /// A set-aside directory, or a whole journal file.
 #[derive(Clone, Debug)]
@@ -62,6 +70,25 @@ impl Entry {
                 bytes.saturating_add(disk.file_length(&self.path.join(name)).await.unwrap_or(0));
         }
         bytes
+    }
+
+    /// Whether it has the ID of zeros, which operators give to copies that they want to restore.
+    pub(crate) fn is_operators_copy(&self) -> bool {
+        self.path.to_string_lossy().ends_with(&format!(".{:016x}-{}", 0, self.reason.word()))
+    }
+
+    /// Deletes the segments that end at or before `end`, oldest first. The last one always stays.
+    pub(crate) async fn remove_segments_before<E: Env>(
+        &self,
+        volume: &Volume<E>,
+        end: Offset,
+    ) -> io::Result<()> {
+        let names = inventory::sort_out(volume.env(), volume.disk().list(&self.path).await?).await;
+        assert!(names.logs.is_sorted(), "a segment ends where the next one starts");
+        for pair in names.logs.windows(2).take_while(|pair| pair[1] <= end) {
+            remove_segment(volume, &self.path, pair[0]).await?;
+        }
+        Ok(())
     }
 
     /// A path under which no broker uses the directory, and the next startup removes it.

@@ -19,7 +19,7 @@ use crate::{
         inspect::take_stock,
         recovery::{inventory::FoundSegment, known_durable_end},
     },
-    types::Offset,
+    types::{LeaderEpoch, Offset},
 };
 
 /// What comes next in a directory.
@@ -41,6 +41,8 @@ pub struct Reader<D: Disk> {
     ready: VecDeque<Item>,
     log_start: Offset,
     dense_from: DenseFrom,
+    compacted_end: Offset,
+    latest_epoch: Option<LeaderEpoch>,
     /// The offset after the last batch.
     end: Offset,
     /// The offset that the batches must reach, until that has been checked.
@@ -65,6 +67,8 @@ impl<D: Disk> Reader<D> {
             ready: unfinished.collect(),
             log_start,
             dense_from: inventory.dense_from,
+            compacted_end: inventory.checkpoint.dense_from,
+            latest_epoch: inventory.epochs.latest(),
             end: inventory.segments.first().map_or(log_start, |first| first.base),
             durable_end: inventory.is_ours.then(|| known_durable_end(&inventory)),
             segments: inventory.segments.into(),
@@ -75,6 +79,30 @@ impl<D: Disk> Reader<D> {
     #[must_use]
     pub fn log_start(&self) -> Offset {
         self.log_start
+    }
+
+    /// The log has recorded that compaction may have changed its batches below this offset.
+    pub(crate) fn compacted_end(&self) -> Offset {
+        self.compacted_end
+    }
+
+    /// The latest leader epoch in the directory's list of epochs, or in the batches read so far.
+    pub(crate) fn latest_epoch(&self) -> Option<LeaderEpoch> {
+        self.latest_epoch
+    }
+
+    /// The start of the last segment that is at most `bytes` after `offset`, but at least that of
+    /// the next one. It is `None` if no segment starts after `offset`.
+    pub(crate) fn boundary_after(&self, offset: Offset, bytes: u64) -> Option<Offset> {
+        let (mut boundary, mut passed) = (None, 0_u64);
+        let pairs = self.segments.iter().zip(self.segments.iter().skip(1));
+        for (segment, next) in pairs.filter(|(_, next)| next.base > offset) {
+            passed = passed.saturating_add(segment.length);
+            if boundary.is_none() || passed <= bytes {
+                boundary = Some(next.base);
+            }
+        }
+        boundary
     }
 
     /// The first and the last offset in intact batches. It reads only the outer segments.
@@ -146,6 +174,7 @@ impl<D: Disk> Reader<D> {
         } else if header.base_offset > self.end.max(self.dense_from.0) {
             self.ready.push_back(missing(self.end, header.base_offset));
         }
+        self.latest_epoch = self.latest_epoch.max(Some(header.partition_leader_epoch));
         self.ready.push_back(Item::Batch(header, batches.payload(&header).await?));
         (self.end, self.open) = (header.next_offset(), Some((file, batches)));
         Ok(())
