@@ -10,7 +10,7 @@ use millrace_engine::{
     io::buf::Chain,
     log::LogOffsets,
     meta::PartitionState,
-    types::{NodeId, Offset},
+    types::{LeaderEpoch, NodeId, Offset},
 };
 
 /// A batch: its producer and its sequence number. Each batch has one record.
@@ -39,6 +39,8 @@ pub struct History {
     offsets: BTreeMap<BatchName, Offset>,
     /// The highest high watermark of any replica.
     committed_end: Offset,
+    /// How far the batches of each leader epoch were committed.
+    epoch_ends: BTreeMap<LeaderEpoch, Offset>,
     /// The highest offset up to which a client has asked for deletion.
     deletable: Offset,
     /// The bucket has the records before this offset, so that no disk needs them.
@@ -61,6 +63,16 @@ impl History {
 
     pub fn committed_end(&self) -> Offset {
         self.committed_end
+    }
+
+    /// Notes a high watermark, and the leader epoch of the batch before it.
+    pub fn commit_epoch(&mut self, epoch: LeaderEpoch, end: Offset) {
+        let known = self.epoch_ends.entry(epoch).or_default();
+        *known = end.max(*known);
+    }
+
+    pub fn is_committed(&self, batch: &Header) -> bool {
+        self.epoch_ends.get(&batch.partition_leader_epoch) >= Some(&batch.next_offset())
     }
 
     pub fn deletable(&self) -> Offset {

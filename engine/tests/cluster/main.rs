@@ -46,6 +46,7 @@ use world::{
     damage::{Files, Outage},
     faults::{AIMED_AT_REPLICATION, Fault, all_faults_and, damage, one_sick_node, tier_faults},
     operator::{LAST_COPY, Mistake, NOT_SERVED, UNASKED},
+    routine::Routine,
     sickness::{FLAPPING, PAUSED, STALE, Target},
     slowness::UNREADABLE,
     tiers::{TierFault, TierRun},
@@ -126,6 +127,12 @@ fn a_dead_node_that_becomes_the_last_in_sync_replica_is_not_elected_with_a_corru
 #[test]
 fn a_log_that_has_lost_its_first_segment_commits_nothing() {
     run_mixed_faults(1_798_749_348).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
+fn routine_events_end_healthy_with_nothing_set_aside() {
+    let faults = [Routine::Restart, Routine::RollingRestart, Routine::Outage].map(Fault::Routine);
+    run_seeds("routine_events", 6, |seed| run(seed, &faults));
 }
 
 #[test]

@@ -38,8 +38,26 @@ pub fn is_last_value(Offset(offset): Offset) -> bool {
     value.is_some() && (1..=4 * 12).all(|later| record(offset + later).0 != key)
 }
 
-pub fn keyed_batch((producer, base_sequence): BatchName, timestamp_ms: i64) -> Accepted {
-    let ((key, value), mut builder) = (record(base_sequence.into()), BatchBuilder::new());
+pub fn keyed_batch(name: BatchName, timestamp_ms: i64) -> Accepted {
+    batch_of(record(name.1.into()), name, timestamp_ms)
+}
+
+/// As [`keyed_batch`], but the key of a last value ends in a slash and its producer. A leader that
+/// has lost this record therefore does not replace it when it uses the offset again.
+pub fn lasting_batch(name: BatchName, timestamp_ms: i64) -> Accepted {
+    let (mut key, value) = record(name.1.into());
+    if is_last_value(Offset(name.1.into())) {
+        key.extend(format!("/{}", name.0).bytes());
+    }
+    batch_of((key, value), name, timestamp_ms)
+}
+
+fn batch_of(
+    (key, value): (Vec<u8>, Option<Vec<u8>>),
+    (producer, base_sequence): BatchName,
+    timestamp_ms: i64,
+) -> Accepted {
+    let mut builder = BatchBuilder::new();
     let (key, value, mut bytes) = (Some(&key[..]), value.as_deref(), Vec::new());
     builder.push(&NewRecord { timestamp_ms, key, value, headers: &[] }).expect("it is small");
     let producer_id = ProducerId(producer);
@@ -64,7 +82,8 @@ fn table_of(log: &Chain) -> Table {
         at += batch.len();
         if !header.is_transactional() {
             let walked = for_each_record(batch, 1 << 20, |_, record| {
-                let key = record.key.expect("a compacted topic has keys").to_vec();
+                let key = record.key.expect("a compacted topic has keys");
+                let key = key.iter().copied().take_while(|byte| *byte != b'/').collect();
                 apply(&mut table, key, record.value.map(<[u8]>::to_vec));
                 true
             });

@@ -106,7 +106,9 @@ impl Load {
 
     /// The partitions with records, whose clients go on after a loss.
     pub fn lossy() -> Vec<Self> {
-        Self::all().into_iter().take(GROUP).map(|load| Self { is_lossy: true, ..load }).collect()
+        let mut all = Self::all();
+        all[PARTITIONS].client = Client::Keyed(Producer::new(compacted::lasting_batch));
+        all.into_iter().take(GROUP).map(|load| Self { is_lossy: true, ..load }).collect()
     }
 
     /// The acknowledged records of a lossy load that compaction never removes.

@@ -11,6 +11,7 @@ use millrace_engine::{
 use super::{
     GROUP, PARTITIONS, World,
     damage::{Files, Outage},
+    routine::Routine,
     sickness::Target,
     tiers::TierFault,
 };
@@ -65,6 +66,8 @@ pub enum Fault {
     OneSickNode(Sickness, Target),
     /// Aimed: a node of a healthy cluster gets a flipped bit or loses a file.
     Damage(Files, Outage),
+    /// Stops, kills and late returns.
+    Routine(Routine),
     /// Only in a run with tiered storage.
     Tier(TierFault),
 }
@@ -170,6 +173,7 @@ impl World {
             Fault::SlowElection => self.observe_slow_election()?,
             Fault::OneSickNode(sickness, target) => self.observe_sickness(sickness, target)?,
             Fault::Damage(files, outage) => self.damage(files, outage)?,
+            Fault::Routine(routine) => self.go_through(routine, at)?,
             Fault::Tier(fault) => self.disturb_tiers(fault)?,
         }
         Ok(())

@@ -5,11 +5,12 @@ pub mod faults;
 mod mirror;
 pub mod operator;
 mod queue;
+pub mod routine;
 pub mod sickness;
 pub mod slowness;
 pub mod tiers;
 
-use std::{cell::RefCell, fmt, rc::Rc, sync::Arc, time::Duration};
+use std::{cell::RefCell, collections::BTreeSet, fmt, rc::Rc, sync::Arc, time::Duration};
 
 use millrace_engine::{
     io::{
@@ -60,6 +61,8 @@ pub struct World {
     has_changed_voters: bool,
     /// Whether a bit may have flipped in an active segment, which the scrubber does not read.
     has_unread_damage: bool,
+    /// The loads whose in-sync replicas a routine event has taken down all at once.
+    interrupted_loads: BTreeSet<usize>,
     transactions: Option<transactions::Clients>,
     operator: Option<operator::Operator>,
     wants_queue: bool,
@@ -116,6 +119,7 @@ impl World {
             wiped_node: None,
             has_changed_voters: false,
             has_unread_damage: false,
+            interrupted_loads: BTreeSet::new(),
             transactions: None,
             operator: None,
             wants_queue: false,
@@ -163,6 +167,9 @@ impl World {
         self.run_until("the replicas converge", |world| {
             world.now_ms > until_ms && world.is_converged()
         })?;
+        if faults.iter().all(Fault::is_routine) {
+            self.await_healing()?;
+        }
         self.check_transactions()?;
         self.check_queue()?;
         self.check_committed_offsets()?;
@@ -439,6 +446,12 @@ impl World {
         let replicas: Vec<_> = (1..).zip(&self.machines).filter_map(offsets).collect();
         let (load, now_ms) = (&self.loads[at], self.now_ms);
         let mut history = load.history().borrow_mut();
+        if let Some(log) =
+            (state.leader.0 > 0).then(|| self.machine(state.leader).log_of(id)).flatten()
+        {
+            let end = log.offsets().high_watermark();
+            log.epoch_at(end.plus(-1)).inspect(|epoch| history.commit_epoch(*epoch, end));
+        }
         // A restored replica is electable while its leader still downloads the log.
         match load.is_lossy() || self.is_restored {
             true => history.follow_leader(state, &replicas),

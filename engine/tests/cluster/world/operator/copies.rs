@@ -77,7 +77,7 @@ fn intact_batch(bytes: &[u8]) -> Option<Header> {
 }
 
 /// A recycled file has older batches after its own, which do not count.
-fn in_segment(bytes: &[u8]) -> impl Iterator<Item = Header> {
+pub fn in_segment(bytes: &[u8]) -> impl Iterator<Item = Header> {
     let (mut at, mut end) = (0, Offset(0));
     let headers = std::iter::from_fn(move || {
         let header = intact_batch(bytes.get(at..)?).filter(|it| it.base_offset >= end)?;

@@ -3,7 +3,7 @@
 //! The operator may lose records. The brokers must never remove the last copy of an acknowledged
 //! one, and never hold an unclean election that nobody has asked for.
 
-mod copies;
+pub(super) mod copies;
 mod mistakes;
 mod procedures;
 
@@ -94,7 +94,7 @@ impl World {
     }
 
     /// What `cluster health` checks: all replicas are in sync, and all voters answer.
-    fn is_healthy(&self) -> bool {
+    pub(super) fn is_healthy(&self) -> bool {
         let quorum_of = |at: usize| self.machines[at].process().map(|it| it.status().quorum());
         self.is_replicated()
             && (0..VOTERS).filter_map(quorum_of).all(|quorum| {

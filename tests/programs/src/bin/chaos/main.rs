@@ -43,6 +43,13 @@ const SICK_DISK_PAUSE_MAX: Duration = Duration::from_secs(6);
 /// Only the scrubber finds corruption in a segment that no client reads.
 const FREQUENT_SCRUBS: [(&str, &str); 1] = [("millrace.scrub.interval.ms", "1000")];
 
+/// The offsets topic is compacted within seconds.
+const FREQUENT_COMPACTION: [(&str, &str); 3] = [
+    ("log.roll.ms", "1000"),
+    ("log.cleaner.backoff.ms", "200"),
+    ("log.cleaner.min.cleanable.ratio", "0.01"),
+];
+
 /// Faults in a cluster of three nodes under load
 #[derive(Parser)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -55,6 +62,9 @@ struct Arguments {
     /// Kills of all nodes at once
     #[arg(long, default_value_t = 20)]
     total_kills: usize,
+    /// Stops or kills of all nodes, after which one returns once the others have compacted
+    #[arg(long, default_value_t = 0)]
+    late_returns: usize,
     /// Suspensions of a leader or the controller
     #[arg(long, default_value_t = 20)]
     pauses: usize,
@@ -103,6 +113,7 @@ enum Mode {
 enum Fault {
     Kill,
     TotalKill,
+    LateReturn,
     Pause,
     Partition,
     PowerCut,
@@ -113,6 +124,10 @@ enum Fault {
 }
 
 impl Fault {
+    fn is_routine(self) -> bool {
+        matches!(self, Self::Kill | Self::TotalKill | Self::LateReturn)
+    }
+
     fn is_sick_disk(self) -> bool {
         matches!(self, Self::FullDisk | Self::HungDisk | Self::CorruptDisk)
     }
@@ -165,8 +180,10 @@ fn run(arguments: &Arguments, jars: &Path) -> Outcome<()> {
         return soak::run(soak, jars, seed).map_err(|it| format!("--seed {seed}: {it}").into());
     }
     let mut folder = broker::fresh_folder("chaos");
-    let settings: &[_] = if arguments.corrupt_disks > 0 { &FREQUENT_SCRUBS } else { &[] };
-    let mut nodes = Nodes::configure(folder.path(), arguments.peer_protocol, settings)?;
+    let scrubs = FREQUENT_SCRUBS.into_iter().filter(|_| arguments.corrupt_disks > 0);
+    let compaction = FREQUENT_COMPACTION.into_iter().filter(|_| arguments.late_returns > 0);
+    let settings: Vec<_> = scrubs.chain(compaction).collect();
+    let mut nodes = Nodes::configure(folder.path(), arguments.peer_protocol, &settings)?;
     nodes.cluster.node(2).set("millrace.shards", "2");
     nodes.cluster.start_all();
     let servers = Servers::plaintext(&nodes.cluster.bootstrap());
@@ -191,6 +208,7 @@ fn schedule(arguments: &Arguments, random: &mut Random) -> Vec<(Fault, usize)> {
     let counts = [
         (Fault::Kill, arguments.kills),
         (Fault::TotalKill, arguments.total_kills),
+        (Fault::LateReturn, arguments.late_returns),
         (Fault::Pause, arguments.pauses),
         (Fault::Partition, arguments.partitions),
         (Fault::PowerCut, arguments.power_cuts),
@@ -227,6 +245,10 @@ impl Run {
         self.load.drain()?;
         View::in_sync(&self.servers, TOPIC)?;
         self.load.wait_for_commits()?;
+        if faults.iter().all(|(fault, _)| fault.is_routine()) {
+            let released = view::patiently(|| self.nodes.check_healed())?;
+            println!("healthy with nothing set aside, after {released} releases");
+        }
         self.nodes.reap();
         // The check reads segments, and a startup moves the records of the journals there.
         self.nodes.cluster.start_all();
@@ -317,6 +339,7 @@ impl Run {
                 self.nodes.kill_all();
                 String::new()
             }
+            Fault::LateReturn => self.leave_behind(id, number % 4 < 2, length).map(|()| victim)?,
             Fault::Pause => {
                 self.nodes.pause(id, length).map(|()| format!("{victim}, {length:?}"))?
             }
@@ -334,6 +357,25 @@ impl Run {
         };
         self.nodes.cluster.start_all();
         Ok(details)
+    }
+
+    /// Stops or kills all nodes, and lets the others work for `length` without the node `late`.
+    fn leave_behind(&mut self, late: i32, is_clean: bool, length: Duration) -> Outcome<()> {
+        self.recover()?;
+        let others = [late % 3 + 1, (late + 1) % 3 + 1];
+        if is_clean {
+            for id in [late, others[0], others[1]] {
+                self.nodes.cluster.node(id).stop(kernel::Signal::Terminate);
+            }
+        } else {
+            self.nodes.kill_all();
+        }
+        others.iter().for_each(|id| self.nodes.cluster.node(*id).spawn());
+        others.iter().for_each(|id| self.nodes.cluster.node(*id).wait_until_ready());
+        self.load.wait_for_writes()?;
+        self.load.wait_for_commits()?;
+        thread::sleep(length);
+        Ok(())
     }
 
     /// Makes a node's disk sick. A full or hung disk stays so for `length`, and then until all

@@ -220,6 +220,18 @@ impl Nodes {
         })
     }
 
+    /// Fails unless `cluster health` passes and mentions no set-aside records. Returns how many
+    /// set-aside directories the nodes have released.
+    pub fn check_healed(&mut self) -> Outcome<usize> {
+        let arguments = ["cluster", "health", "-b", &self.cluster.bootstrap()];
+        let output = broker::millrace(broker::binary()).args(arguments).output()?;
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        if !output.status.success() || said.contains("set-aside") {
+            return Err(format!("the cluster has not healed: {said}").into());
+        }
+        Ok(self.cluster.nodes().iter().map(|node| node.log().matches("released /").count()).sum())
+    }
+
     /// Reads each node's files of a partition, through other processes: this one serves the disks.
     pub fn replicas(&mut self, partition: i32) -> Outcome<Vec<Replica>> {
         // A partition without records may have no segment.
