@@ -122,7 +122,7 @@ fn one_warning_lists_everything_that_is_ignored() {
     let file = format!("{KRAFT}{lines}num.partition=3\nretention.ms=5\ncolour=red\n");
     let words = [
         "have no effect in Millrace: ",
-        &leftovers.join(", "),
+        &leftovers.join(", ").replace("host.name", "host.name (use advertised.listeners)"),
         "unknown settings: num.partition (server.properties:19; did you mean num.partitions?), \
          retention.ms (server.properties:20; did you mean log.retention.ms?), \
          colour (server.properties:21)",

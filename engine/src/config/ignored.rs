@@ -104,8 +104,7 @@ impl Ignored {
         if self.known.len() + self.unknown.len() == IGNORED_SETTINGS_NAMED_MAX {
             self.unnamed += 1;
         } else if is_known_elsewhere(name) {
-            let restricts = RESTRICTIONS.iter().any(|end| name.ends_with(end));
-            self.known.push(format!("{name}{}", if restricts { " (NOT ENFORCED)" } else { "" }));
+            self.known.push(format!("{name}{}", remark(name)));
         } else {
             let (place, meant) = match is_variable {
                 true => ("environment".to_owned(), variable_correction(name)),
@@ -140,6 +139,16 @@ pub fn check_setting_name(name: &str) -> Result<(), ConfigError> {
         || name.starts_with("config.providers.")
         || is_known_elsewhere(name);
     if is_known { Ok(()) } else { Err(ConfigError::new(name, unknown_setting(name))) }
+}
+
+/// What the list of settings without effect adds to `name`.
+fn remark(name: &str) -> &'static str {
+    match name {
+        "advertised.host.name" | "advertised.port" => " (use advertised.listeners)",
+        "host.name" | "port" => " (use listeners)",
+        _ if RESTRICTIONS.iter().any(|end| name.ends_with(end)) => " (NOT ENFORCED)",
+        _ => "",
+    }
 }
 
 fn unknown_setting(name: &str) -> String {
