@@ -272,6 +272,12 @@ pub(crate) const STARTUP_POLL: Duration = Duration::from_millis(2);
 /// that is only a controller never does.
 pub(crate) const NEW_BROKERS_WAIT: Duration = Duration::from_secs(10);
 
+/// How long a starting broker waits for the creation of a topic of `millrace.create.topics`.
+pub(crate) const STARTUP_TOPIC_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The pause before it tries again to create such a topic.
+pub(crate) const STARTUP_TOPIC_BACKOFF: Duration = Duration::from_millis(100);
+
 /// Pause after a failed accept: descriptors or memory are short, and come back with connections
 /// that end. The backlog keeps clients waiting meanwhile.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);

@@ -157,6 +157,45 @@ fn a_restriction_that_is_not_enforced_is_marked() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("class.name (NOT ENFORCED)"));
 }
 
+/// All topics, as `NAME:PARTITIONS:REPLICAS`.
+fn topics_of(broker: SocketAddr) -> Vec<String> {
+    let mut admin = Admin::connect(ClientConfig::new(broker.to_string())).expect("a client");
+    let topics = admin.metadata(None).expect("metadata").topics.into_values();
+    topics
+        .map(|it| {
+            format!("{}:{}:{}", it.name, it.partitions.len(), it.partitions[0].replicas.len())
+        })
+        .collect()
+}
+
+#[test]
+fn listed_topics_exist_for_the_first_client_and_wrong_entries_are_logged() {
+    let wrong =
+        ["x:two:1", "x:1:3", "x y:1:1", ":1:1", "x:1:1:shred", "x:0:1", "__consumer_offsets"];
+    let settings = "compact:delete --config=retention.ms=-1 --config segment.ms=7000";
+    let list = format!("a:2:1, b : 3 : 1 : {settings},,{}, c,a:5:1,", wrong.join(","));
+    let mut broker = Broker::start(Options::default().with("millrace.create.topics", &list));
+    assert_eq!(topics_of(broker.address()), ["a:2:1", "b:3:1", "c:1:1"]);
+    let described = run(&["topics", "describe", "--topic", "b", "-b", &broker.bootstrap()], "");
+    for setting in ["cleanup.policy=compact,delete", "retention.ms=-1", "segment.ms=7000"] {
+        assert!(String::from_utf8_lossy(&described.stdout).contains(setting), "{described:?}");
+    }
+    for line in wrong.map(|entry| format!("cannot create {entry:?}")) {
+        eventually(&line, || broker.log().contains(&line).then_some(()));
+    }
+    broker.kill();
+    broker.restart_with(&[("millrace.create.topics", "a:9:1,d::1")]);
+    assert_eq!(topics_of(broker.address()), ["a:2:1", "b:3:1", "c:1:1", "d:1:1"]);
+}
+
+#[test]
+fn a_new_cluster_creates_a_listed_topic_with_all_its_replicas() {
+    let mut cluster =
+        Cluster::start(&[&STEADY[..], &[("millrace.create.topics", "a:2:3")]].concat());
+    let broker = cluster.node(1).address();
+    eventually("the topic exists", || (topics_of(broker) == ["a:2:3"]).then_some(()));
+}
+
 #[test]
 fn a_static_member_may_repeat_its_join() {
     let options = Options::default()

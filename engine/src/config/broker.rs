@@ -269,6 +269,13 @@ impl BrokerConfig {
         names.iter().any(|it| it == name || it == "*")
     }
 
+    /// The entries of `millrace.create.topics`.
+    #[must_use]
+    pub fn startup_topics(&self) -> Vec<String> {
+        let text = Reader(&self.settings).text("millrace.create.topics").unwrap_or_default();
+        text.split(',').map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect()
+    }
+
     /// Whether `group.coordinator.rebalance.protocols` names the streams protocol.
     #[must_use]
     pub fn serves_streams_protocol(&self) -> bool {

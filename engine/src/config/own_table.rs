@@ -63,6 +63,12 @@ pub(super) const OWN: &[Definition] = &[
         "The CPUs that the shards divide, such as `2-5,8`. It may name any CPU of the cpuset, \
          also an isolated one. The other threads run on these CPUs too, except on isolated ones. \
          By default the broker uses the CPUs that the process inherits."),
+    row("millrace.create.topics", Rule::Text, None,
+        "The topics that a broker creates at every startup if they are missing, before it accepts \
+         clients, such as `orders:6:3,users:1:3:compact --config segment.ms=60000`. The fields \
+         are the name, partitions, replicas and cleanup policy, and only the name is required. A \
+         cluster without topics waits up to 10 s for enough brokers. If a topic cannot be \
+         created, the broker logs an error and starts."),
     row("millrace.decommissioned.brokers", Rule::NodeIds, Some(""),
         "The brokers that get no new partitions, and are unregistered once they are empty and \
          have stopped. `millrace cluster decommission` sets it. It cannot be set in a file."),

@@ -16,6 +16,7 @@ mod route;
 mod shard;
 mod sickness;
 mod sockets;
+mod startup_topics;
 mod tiering;
 
 use std::{
@@ -75,7 +76,8 @@ struct Plan {
     member: Option<(ControlLink, SharedStatus)>,
     image: Arc<Image>,
     published: Arc<AtomicU64>,
-    /// A version of the metadata in which this broker is online; `u64::MAX` until there is one.
+    /// A version of the metadata in which this broker is online and has created its startup topics;
+    /// `u64::MAX` until there is one.
     online_version: AtomicU64,
     address_counts: AddressCounts,
     connection_counts: ConnectionCounts,
@@ -178,7 +180,7 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         config,
         security,
         meta: meta.clone(),
-        online_version: AtomicU64::new(if member.is_some() { u64::MAX } else { 0 }),
+        online_version: first_online_version(member.is_some(), image.config()),
         address_counts: AddressCounts::default(),
         member,
         image,
@@ -190,6 +192,11 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     });
     let served = plan.and_then(|plan| running.serve(plan, &options, &route, &ready));
     if let Err(error) = served { Err(running.abort(&meta, error)) } else { Ok(running) }
+}
+
+/// A single node with no topics to create accepts clients as soon as its first shard is ready.
+fn first_online_version(is_member: bool, config: &BrokerConfig) -> AtomicU64 {
+    AtomicU64::new(if is_member || !config.startup_topics().is_empty() { u64::MAX } else { 0 })
 }
 
 /// Loads the certificates and users of the client and metrics listeners, and starts nothing.
@@ -304,6 +311,7 @@ impl Running {
             watching.map_err(|error| Error::from_io("starting the lag thread", &error))?;
         }
         self.control.as_ref().map_or(Ok(()), Control::go_online)?;
+        startup_topics::create(&plan);
         plan.online_version.fetch_min(plan.published.load(Ordering::Acquire), Ordering::AcqRel);
         self.monitor.set_ready();
         if let Some(line) = ready.recovered.summary() {

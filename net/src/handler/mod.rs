@@ -41,7 +41,10 @@ pub use self::{
 pub(crate) use self::{
     api::sasl::step as sasl_step,
     controller::{Controller, ControllerState},
-    shared::{disk_queues::DiskQueues, login_turns::LoginTurns, semaphore::Permit},
+    shared::{
+        disk_queues::DiskQueues, internal_topics::is_internal, login_turns::LoginTurns,
+        semaphore::Permit,
+    },
 };
 use crate::wire::{ApiHeader, ApiId, Cursor};
 

@@ -155,7 +155,7 @@ impl Restore {
                 "a restore needs an empty cluster, but this one has the topic {topic:?}; if it is \
                  the wrong cluster, change --bootstrap-server; if an earlier restore has created \
                  the topic, that one goes on by itself; if a client has, stop it and delete \
-                 the topic"
+                 the topic; if millrace.create.topics has, remove that setting and the topic"
             ),
         }))
     }

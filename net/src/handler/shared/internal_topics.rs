@@ -34,7 +34,7 @@ pub(in crate::handler) fn why_fixed(topic: &str) -> Option<&'static str> {
 
 /// Whether a topic of that name is one, whether there is it or not: those of groups, transactions
 /// and share groups.
-pub(in crate::handler) fn is_internal(topic: &str) -> bool {
+pub(crate) fn is_internal(topic: &str) -> bool {
     matches!(topic, OFFSETS_TOPIC | TRANSACTION_STATE_TOPIC | "__share_group_state")
 }
 
