@@ -28,19 +28,26 @@ FROM $BASE
 # OAUTHBEARER needs the authorities, and many health checks need nc.
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates netcat-openbsd \
  && rm -rf /var/lib/apt/lists/*
-# The user ID and the paths are those of the Apache, Confluent and Bitnami images. A new volume takes
-# the owner of the directory that it covers. Group 0 may write too, for platforms that choose the user.
+# The users and the paths are those of Kafka's images. A new volume takes the owner of the directory that
+# it covers. Group 0 may write too, for platforms that choose the user. Every user can reach a volume.
 RUN useradd --uid 1000 --user-group --create-home millrace \
- && install -d -o millrace -g root -m 770 /var/lib/millrace /var/lib/kafka /var/lib/kafka/data \
-      /bitnami /bitnami/kafka /bitnami/kafka/data /tmp/kraft-combined-logs /tmp/kafka-logs \
- && mkdir -p /etc/kafka/secrets /mnt/shared/config /opt/bitnami/kafka/config \
- && ln -s /opt/kafka/bin /opt/bitnami/kafka/bin \
+ && groupadd --non-unique --gid 1000 appuser && useradd --non-unique --uid 1000 --gid 1000 appuser \
+ && useradd --uid 1001 --user-group --groups root --home-dir /kafka kafka \
+ && install -d -o millrace -g root -m 775 /home/millrace /home/appuser /var/lib/kafka /bitnami /bitnami/kafka \
+      /kafka /etc/kafka/secrets /mnt/shared/config /opt/bitnami/kafka/config \
+ && install -d -o millrace -g root -m 770 /var/lib/millrace /var/lib/kafka/data /bitnami/kafka/data \
+      /tmp/kraft-combined-logs /tmp/kafka-logs /kafka/data \
+ && ln -s /opt/kafka/bin /opt/bitnami/kafka/bin && ln -s /opt/kafka/bin /kafka/bin \
  && for script in /usr/local/bin/millrace-entrypoint /etc/kafka/docker/run /etc/confluent/docker/launch \
       /opt/bitnami/scripts/kafka/entrypoint.sh /opt/bitnami/scripts/kafka/run.sh; do \
       mkdir -p "${script%/*}" && ln -s /usr/local/lib/millrace/entrypoint "$script" || exit; \
     done \
  && ln -s /usr/local/lib/millrace/healthcheck /usr/local/bin/millrace-healthcheck \
  && ln -s /usr/local/lib/millrace/cub /usr/local/lib/millrace/zookeeper-server-start /usr/local/bin
+# These are not links, because a user's script with the same name would then replace the entry point.
+RUN for script in /entrypoint.sh /run.sh /docker-entrypoint.sh /usr/bin/start-kafka.sh; do \
+      printf '#!/bin/bash\nexec millrace-entrypoint "$@"\n' > $script && chmod 755 $script || exit; \
+    done
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/kafka/bin \
     MILLRACE_METRICS_LISTENER=127.0.0.1:9404
 WORKDIR /home/millrace
@@ -51,7 +58,7 @@ ENTRYPOINT ["millrace-entrypoint"]
 COPY --from=unpacked /unpacked/bin /usr/local/bin
 COPY --from=unpacked /unpacked/share/doc /usr/local/share/doc
 RUN millrace shims install --program /usr/local/bin/millrace /opt/kafka/bin && ln -s /opt/kafka/bin/* /usr/bin
-COPY packaging/container/entrypoint packaging/container/bitnami.sh packaging/container/healthcheck \
+COPY packaging/container/entrypoint packaging/container/*.sh packaging/container/healthcheck \
      packaging/container/cub packaging/container/zookeeper-server-start /usr/local/lib/millrace/
 # Testcontainers' modules edit these scripts, and write their own beside them.
 COPY packaging/container/confluent /etc/confluent/docker

@@ -203,8 +203,7 @@ bitnami_initialize() {
   if [ -n "$initial_controllers" ]; then flags+=("--initial-controllers=$initial_controllers"); fi
   if [ ${#scram_mechanisms[@]} -gt 0 ]; then flags+=(--add-scram-file /dev/stdin); fi
   if [ ${#flags[@]} -gt 0 ]; then
-    local quorum=${given[controller.quorum.voters]:-}${given[controller.quorum.bootstrap.servers]:-}
-    if [ -z "${CLUSTER_ID:-}" ] && [[ $quorum == *,* || ${given[process.roles]:-} == broker ]]; then
+    if [ -z "${CLUSTER_ID:-}" ] && [[ $(quorum) == *,* || ${given[process.roles]:-} == broker ]]; then
       fail "set KAFKA_CLUSTER_ID to the same value on all nodes"
     fi
     print_scram_users | millrace storage format --ignore-formatted "${flags[@]}" "$@"
@@ -214,6 +213,6 @@ bitnami_initialize() {
       # shellcheck source=/dev/null
       if [ -x "$script" ]; then "$script"; else set +u && . "$script" && set -u; fi || fail "$script failed"
     done
-    touch $marker
+    touch $marker 2> /dev/null || warn "cannot write $marker, so these scripts run at every startup"
   fi
 }
