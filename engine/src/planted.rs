@@ -130,6 +130,8 @@ pub enum AnyBug {
     KeepProducerEpoch,
     /// Append a batch of the first transaction protocol without asking the coordinator.
     SkipVerification,
+    /// Let a node expire records by its own clock and defaults, and its followers do the same.
+    ExpireByOwnView,
 }
 
 #[cfg(any(test, feature = "fake-io"))]

@@ -48,6 +48,7 @@ pub mod transcript;
 pub mod view;
 pub mod wanted;
 pub mod wire;
+pub mod wrong_clock;
 
 /// The folder `tests` of the repository.
 #[must_use]

@@ -272,9 +272,9 @@ fn a_snapshot_of_the_last_run_is_not_elected_over_a_replica_that_crashed() {
 
 #[test]
 fn a_snapshot_whose_retention_is_ahead_is_not_elected_over_a_longer_log() {
-    let mut cluster = cluster_of(3, &[("log.retention.check.interval.ms", "50")]);
+    let mut cluster = cluster_of(3, &[("log.retention.bytes", "100000")]);
     stop(&mut cluster, &[2]);
-    cluster.node(2).set("log.retention.bytes", "100000");
+    cluster.node(2).set("log.retention.check.interval.ms", "50");
     cluster.start_all();
     cluster.wait_for_brokers();
     cluster.create_topic("expiring", &[&[3, 2]], &[("segment.bytes", "1048576")]);

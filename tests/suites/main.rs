@@ -103,3 +103,4 @@ mod transactions;
 mod tune;
 mod virtual_brokers;
 mod without_io_uring;
+mod wrong_nodes;

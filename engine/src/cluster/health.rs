@@ -18,6 +18,7 @@ use std::{
 };
 
 use crate::{
+    config::ExpiryFloor,
     limits::{METADATA_COPY_WAIT, RECOVERY_HOLD, STALL_RATIO},
     peer::control::HealthReport,
     planted::{AnyBug, is_planted},
@@ -97,6 +98,10 @@ impl Health {
 
     pub(super) fn watch(&mut self, shard: Vitals) {
         self.shards.push(shard);
+    }
+
+    pub(super) fn set_expiry_floor(&self, floor: ExpiryFloor) {
+        self.shards.iter().for_each(|shard| shard.set_expiry_floor(floor));
     }
 
     /// Stops watching the shards, which are about to end.

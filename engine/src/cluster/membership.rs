@@ -7,6 +7,7 @@ use std::{mem::Discriminant, rc::Rc, time::Duration};
 
 use super::{
     addresses::{self, Trust},
+    agreement::Agreement,
     founder::Founder,
     levels,
     quorum::{Quorum, QuorumView},
@@ -26,6 +27,7 @@ use crate::{
 
 pub(super) struct Membership {
     node: Rc<Shared>,
+    agreement: Agreement,
     founder: Founder,
     waiting: Waiting,
     watchdog: Watchdog,
@@ -39,6 +41,7 @@ pub(super) struct Membership {
 impl Membership {
     pub(super) fn new(node: Rc<Shared>) -> Self {
         Self {
+            agreement: Agreement::new(node.clone()),
             founder: Founder::new(node.clone()),
             waiting: Waiting::new(node.clone()),
             watchdog: Watchdog::new(node.clone()),
@@ -59,6 +62,7 @@ impl Membership {
             let quorum = self.node.quorum();
             let view = quorum.as_ref().map(|quorum| quorum.view()).unwrap_or_default();
             self.keep_links(&view);
+            self.agreement.check(&view);
             let has_controller = view.leader.is_some() && has_majority(&self.node);
             self.waiting.check(&view, has_joined(&self.node), has_controller);
             match quorum {

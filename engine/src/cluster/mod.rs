@@ -21,6 +21,7 @@
 //! | `commands`, `turns` | admin commands from any node, and their order at the controller |
 //! | `levels` | the protocol level that all members support |
 //! | `health`, `watchdog` | whether this node makes progress, and what it gives up if not |
+//! | `readings`, `agreement` | the clocks and defaults of the nodes, and what may expire by them |
 //! | `founder`, `callers` | finding the cluster, or founding it |
 //! | `waiting` | what a node says, and when it gives up, if it cannot join |
 //! | `membership` | joining, registering and leaving |
@@ -28,6 +29,7 @@
 //! | `node` | the handle, which starts the tasks |
 
 mod addresses;
+mod agreement;
 mod callers;
 mod commands;
 mod controller;
@@ -43,6 +45,7 @@ mod outbox;
 mod peers;
 mod positions;
 mod quorum;
+mod readings;
 mod runs;
 mod runtime;
 mod server;

@@ -164,7 +164,8 @@ impl Node {
         self.0.registration().map_or(0, |it| it.run)
     }
 
-    /// Makes this node sick whenever that shard or one of its disks stands still.
+    /// Makes this node sick whenever that shard or one of its disks stands still. It also tells the
+    /// shard what the other nodes allow to expire, and nothing expires before that.
     pub fn watch(&self, shard: Vitals) {
         self.0.health().watch(shard);
     }

@@ -18,11 +18,13 @@ use super::{
     callers::Callers,
     outbox::Outbox,
     positions::Positions,
+    readings::Readings,
     runtime::Runtime,
     verdicts::Waits,
 };
 use crate::{
     io::{
+        buf::Chain,
         link::{Destination, Link, Network},
         race,
     },
@@ -103,6 +105,7 @@ pub(super) struct Peers {
     last_call: Cell<u64>,
     callers: Callers,
     positions: Positions,
+    readings: Readings,
     /// The controller's address, as another node has last named it.
     referral: RefCell<Option<String>>,
     /// Why the controller last failed to reach this node.
@@ -122,6 +125,7 @@ impl Peers {
         Rc::new(Self {
             callers: Callers::new(runtime.clone()),
             positions: Positions::new(runtime.clone()),
+            readings: Readings::new(runtime.clone()),
             runtime,
             network,
             silence_max,
@@ -281,6 +285,10 @@ impl Peers {
         &self.positions
     }
 
+    pub(super) fn readings(&self) -> &Readings {
+        &self.readings
+    }
+
     pub(super) fn referral(&self) -> Option<String> {
         self.referral.borrow().clone()
     }
@@ -428,7 +436,8 @@ impl Peers {
                 if self.runtime.now() > last_frame_at.get() + RECENTLY_HEARD {
                     peer.contact.borrow_mut().objection = None;
                 }
-                peer.outbox.push(&Request { id: 0, body: RequestBody::Heartbeat(self.own()) });
+                let id = self.readings.heartbeat_id();
+                peer.outbox.push(&Request { id, body: RequestBody::Heartbeat(self.own()) });
                 self.runtime.sleep(HEARTBEAT_INTERVAL).await;
                 if self.moves_on(address, peer) {
                     break;
@@ -453,9 +462,9 @@ impl Peers {
                         if let Some(waits) = Waits::decode(&payload.to_vec()) {
                             peer.contact.borrow_mut().waits = waits;
                         }
-                        self.receive(peer, response);
+                        self.receive(peer, response, &payload);
                     }
-                    Ok((response, _)) => self.receive(peer, response),
+                    Ok((response, payload)) => self.receive(peer, response, &payload),
                     Err(error) => return error,
                 }
                 last_frame_at.set(self.runtime.now());
@@ -497,7 +506,7 @@ impl Peers {
             && !own.is_rival_of(theirs)
     }
 
-    fn receive(&self, peer: &Peer, response: Response) {
+    fn receive(&self, peer: &Peer, response: Response, payload: &Chain) {
         match response.body {
             ResponseBody::Position(report) if self.is_stranger(peer, &report.sender) => {}
             ResponseBody::Heartbeat(theirs, _) if self.is_stranger(peer, &theirs) => {
@@ -529,6 +538,9 @@ impl Peers {
                 let now = self.runtime.now();
                 let mut contact = peer.contact.borrow_mut();
                 let is_usable = objection.is_none();
+                if is_usable {
+                    self.readings.note(heartbeat.node, response.id, payload);
+                }
                 let was_silent = now.saturating_sub(contact.heard_at) > RECENTLY_HEARD;
                 if is_usable != contact.is_usable || (is_usable && was_silent) {
                     self.runtime.notify();

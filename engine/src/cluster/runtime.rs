@@ -19,6 +19,8 @@ use crate::{
 
 trait Host {
     fn monotonic_ns(&self) -> u64;
+    fn system_ms(&self) -> i64;
+    fn replace_wall_clock(&self, origin_ms: Option<i64>);
     fn random(&self) -> u64;
     fn sleep(&self, duration: Duration) -> LocalFuture<'_, ()>;
     fn spawn(&self, task: LocalFuture<'static, ()>);
@@ -29,6 +31,14 @@ struct EnvHost<E>(E);
 impl<E: Env> Host for EnvHost<E> {
     fn monotonic_ns(&self) -> u64 {
         self.0.monotonic_ns()
+    }
+
+    fn system_ms(&self) -> i64 {
+        self.0.system_ms()
+    }
+
+    fn replace_wall_clock(&self, origin_ms: Option<i64>) {
+        self.0.replace_wall_clock(origin_ms);
     }
 
     fn random(&self) -> u64 {
@@ -81,6 +91,14 @@ impl Runtime {
     /// The host's monotonic clock, on which clients' deadlines are.
     pub(super) fn monotonic_ns(&self) -> u64 {
         self.host.monotonic_ns()
+    }
+
+    pub(super) fn system_ms(&self) -> i64 {
+        self.host.system_ms()
+    }
+
+    pub(super) fn replace_wall_clock(&self, origin_ms: Option<i64>) {
+        self.host.replace_wall_clock(origin_ms);
     }
 
     /// The listening time.

@@ -140,7 +140,8 @@ fn answer_heartbeat(node: &Shared, connection: &Connection, id: u64, theirs: Hea
     if may_report {
         report_changes(node, connection, id);
     }
-    connection.outbox.push(&Response { id, body: ResponseBody::Heartbeat(own, objection) });
+    let response = Response { id, body: ResponseBody::Heartbeat(own, objection) };
+    connection.outbox.push_with(&response, &node.peers().readings().payload());
 }
 
 /// Sends this node's health if that has changed, with the controller's waits if those have.

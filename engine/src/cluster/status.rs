@@ -63,6 +63,7 @@ struct Status {
     quorum: Mutex<QuorumStatus>,
     waits: Mutex<Waits>,
     is_election_imminent: AtomicBool,
+    clock_differences: Mutex<Vec<(i32, i64)>>,
     is_sick: AtomicBool,
     is_stale: AtomicBool,
     supported_level: AtomicU16,
@@ -104,6 +105,17 @@ impl SharedStatus {
     #[must_use]
     pub fn is_stale(&self) -> bool {
         self.0.is_stale.load(Ordering::Acquire)
+    }
+
+    /// The IDs of the nodes whose system clocks differ from the time that this node uses, each with
+    /// the milliseconds by which it is ahead. This node can be among them.
+    #[must_use]
+    pub fn clock_differences(&self) -> Vec<(i32, i64)> {
+        self.0.clock_differences.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(super) fn set_clock_differences(&self, clocks: Vec<(i32, i64)>) {
+        *self.0.clock_differences.lock().unwrap_or_else(PoisonError::into_inner) = clocks;
     }
 
     /// Whether every node supports mirrored topics, so that the first one can raise the level.

@@ -12,7 +12,8 @@ pub struct Now {
     pub monotonic_ms: u64,
     /// Milliseconds since the Unix epoch. Times that must survive a restart use it.
     pub wall_ms: i64,
-    /// The part of `wall_ms` that comes from jumps of the system clock. Expiry ignores it.
+    /// The part of `wall_ms` that expiry ignores: jumps of the system clock, and the time for which
+    /// the other nodes of a cluster would keep the state longer.
     pub jumped_ms: i64,
 }
 

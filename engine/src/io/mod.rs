@@ -47,8 +47,16 @@ pub use sys::{allowed_cpus, keep_on};
 
 /// Time. Wall time stamps records and decides retention; everything else uses monotonic time.
 pub trait Clock {
-    /// Milliseconds since the Unix epoch; may jump.
+    /// Milliseconds since the Unix epoch; may jump. It is the system clock, unless
+    /// [`Clock::replace_wall_clock`] has chosen another.
     fn wall_ms(&self) -> i64;
+    /// The same by the system clock.
+    fn system_ms(&self) -> i64 {
+        self.wall_ms()
+    }
+    /// Makes the wall time of the whole process the monotonic time plus `origin_ms`, or the system
+    /// clock again. A member whose system clock is wrong takes its cluster's time this way.
+    fn replace_wall_clock(&self, _origin_ms: Option<i64>) {}
     /// Nanoseconds of a clock that never goes back; comparable between shards of a process.
     fn monotonic_ns(&self) -> u64;
     /// Completes after `duration` of monotonic time.

@@ -5,6 +5,21 @@ use std::time::Duration;
 /// The largest frame between nodes. A metadata snapshot travels in one frame.
 pub const PEER_FRAME_BYTES_MAX: usize = 256 << 20;
 
+/// The clocks of two nodes count as equal if they differ by at most this.
+pub(crate) const CLOCK_TOLERANCE_MS: u64 = 60_000;
+
+/// How long the reading of a peer's clock counts, from the request on. It bounds the error too.
+pub(crate) const CLOCK_READING_AGE_MS: i64 = 5_000;
+
+/// How long a node keeps data for the sake of the other nodes before it logs that.
+pub(crate) const DISAGREEMENT_WARNING_DELAY: Duration = Duration::from_secs(3);
+
+/// How often a follower that is out of space asks its leader for the log start.
+pub(crate) const FULL_FOLLOWER_POLL: Duration = Duration::from_millis(500);
+
+/// How long DeleteRecords waits for followers to free their disks and to catch up.
+pub(crate) const DELETION_CATCH_UP: Duration = Duration::from_secs(10);
+
 /// The leader epochs and partition epochs that a recovery of the quorum skips.
 pub const QUORUM_RECOVERY_EPOCHS: i32 = 100_000;
 

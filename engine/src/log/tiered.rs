@@ -14,6 +14,7 @@ use crate::{
         producers::Producers,
         read::{Read, timestamps},
         state::Shared,
+        state::volume::clock_guard::ClockJump,
     },
     types::{Offset, ProducerId, ProducerIdAndEpoch},
 };
@@ -66,6 +67,11 @@ impl<E: Env> Log<E> {
         local: LocalRetention,
     ) -> Result<usize> {
         retention::apply_retention(&self.shared, now_ms, Some(local)).await
+    }
+
+    /// The jump that [`Log::guarded_wall_ms`] has left out.
+    pub(crate) fn clock_jump(&self) -> ClockJump {
+        self.shared.volume.clock_jump()
     }
 
     /// Completes when no compaction is running, and none will start while the result lives.

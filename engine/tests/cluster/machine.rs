@@ -54,6 +54,7 @@ impl Sickness {
 
 pub struct Machine {
     index: usize,
+    settings: Vec<String>,
     config: Arc<BrokerConfig>,
     wires: Rc<Wires>,
     bucket: Option<Rc<dyn Bucket>>,
@@ -72,6 +73,10 @@ pub struct Machine {
     is_damaged: bool,
     /// Chooses the shard that gets the clients' requests. It changes with every step.
     turn: usize,
+}
+
+fn load(set: Vec<String>) -> Arc<BrokerConfig> {
+    Arc::new(BrokerConfig::load(&Sources { set, ..Sources::default() }).expect("valid"))
 }
 
 impl Machine {
@@ -103,10 +108,10 @@ impl Machine {
             "process.roles=broker{}",
             if index < VOTERS { ",controller" } else { "" }
         ));
-        let config = BrokerConfig::load(&Sources { set, ..Sources::default() }).expect("valid");
         Self {
             index,
-            config: Arc::new(config),
+            config: load(set.clone()),
+            settings: set,
             wires,
             bucket: None,
             sim: Some(Sim::new(seed)),
@@ -131,6 +136,12 @@ impl Machine {
     /// Gives its shards tiered storage from their next start on.
     pub fn connect(&mut self, store: &Rc<Store>) {
         self.bucket = Some(store.client(Some(self.index)));
+    }
+
+    /// Gives it one more setting from its next start on, or takes that away.
+    pub fn misconfigure(&mut self, setting: Option<&str>) {
+        self.config =
+            load(self.settings.iter().cloned().chain(setting.map(str::to_owned)).collect());
     }
 
     /// Sets the wall clock ahead until the process ends.

@@ -275,6 +275,13 @@ fn an_erring_operator_never_makes_the_brokers_remove_a_last_copy() {
 }
 
 #[test]
+fn one_wrong_clock_or_setting_loses_no_record() {
+    run_seeds("one_wrong_clock", 2, |seed| {
+        run_operator(seed, &[Mistake::WrongClock, Mistake::WrongSettings])
+    });
+}
+
+#[test]
 fn a_restored_voter_that_votes_twice_in_a_term_loses_no_record() {
     for seed in [1029, 2618, 2724] {
         run_two_mistakes(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
@@ -337,6 +344,8 @@ fn each_bug_that_turns_an_operators_mistake_into_a_loss_is_caught() {
         (AnyBug::ElectWithoutComparingLogs, Mistake::KeepFollowersLog, NOT_SERVED),
         (AnyBug::ElectWhenAllAreEmpty, Mistake::UnmountedReplicas, UNASKED),
         (AnyBug::TruncateWithoutProof, Mistake::HastyElection, LAST_COPY),
+        (AnyBug::ExpireByOwnView, Mistake::WrongClock, LAST_COPY),
+        (AnyBug::ExpireByOwnView, Mistake::WrongSettings, LAST_COPY),
     ];
     for (bug, mistake, violation) in bugs {
         assert_found(bug, |seed| run_operator(seed, &[mistake]), |it| it.starts_with(violation));

@@ -10,6 +10,7 @@
 //! [`DecodeError`] means that the connection is to be closed, as Kafka does.
 
 pub mod api_versions;
+pub(crate) mod clocks;
 mod cursor;
 pub(crate) mod election_wait;
 mod encoder;

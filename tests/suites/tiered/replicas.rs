@@ -1,6 +1,7 @@
 //! New replicas and unclean elections.
 
 use millrace_net::client::admin::Election;
+use millrace_tests::wrong_clock::WrongClock;
 
 use super::*;
 
@@ -111,4 +112,22 @@ fn a_follower_uploads_the_records_that_its_new_leader_had_deleted_before_tiering
     assert!(output.status.success(), "{output:?}");
     assert_reads(&cluster.bootstrap(), Isolation::Committed, &records(0..21));
     wait_for_health(&cluster.bootstrap());
+}
+
+#[test]
+fn a_leader_with_a_wrong_clock_and_wrong_defaults_leaves_the_bucket_alone() {
+    let bucket = Directory::new();
+    let mut cluster = start_cluster(&bucket.settings(), &[]);
+    cluster.create_topic(TOPIC, &[&[3, 1, 2]], &TIERED);
+    let leader = cluster.node(3).address();
+    append(leader, 0..9);
+    wait_until_at_least(leader, LATEST_TIERED, 7);
+    cluster.node(3).stop(Signal::Terminate);
+    let _clock = WrongClock::attach(cluster.node(3), 30);
+    cluster.node(3).set("log.retention.bytes", "1048576");
+    cluster.node(3).start();
+    cluster.elect_preferred(TOPIC);
+    append(leader, 9..17);
+    wait_until_at_least(leader, EARLIEST_LOCAL, 12);
+    assert_reads(&leader.to_string(), Isolation::Committed, &records(0..17));
 }

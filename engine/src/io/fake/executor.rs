@@ -54,6 +54,8 @@ pub(super) struct World {
     now_ns: Cell<u64>,
     /// How far the wall clock is ahead of the truth.
     ahead_ms: Cell<i64>,
+    /// See [`Clock::replace_wall_clock`].
+    wall_origin_ms: Cell<Option<i64>>,
     next_id: Cell<u64>,
     tasks: RefCell<BTreeMap<u64, Task>>,
     spawned: RefCell<Vec<(u64, Task)>>,
@@ -170,6 +172,7 @@ impl Sim {
             random: RefCell::new(Random::new(seed)),
             now_ns: Cell::new(0),
             ahead_ms: Cell::new(0),
+            wall_origin_ms: Cell::new(None),
             next_id: Cell::new(0),
             tasks: RefCell::default(),
             spawned: RefCell::default(),
@@ -359,6 +362,15 @@ impl Env for FakeEnv {
 
 impl Clock for FakeEnv {
     fn wall_ms(&self) -> i64 {
+        let since = |origin: i64| origin.saturating_add_unsigned(self.monotonic_ns() / 1_000_000);
+        self.world.wall_origin_ms.get().map_or_else(|| self.system_ms(), since)
+    }
+
+    fn replace_wall_clock(&self, origin_ms: Option<i64>) {
+        self.world.wall_origin_ms.set(origin_ms);
+    }
+
+    fn system_ms(&self) -> i64 {
         self.world.wall_ms()
     }
 

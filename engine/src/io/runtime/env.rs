@@ -5,7 +5,10 @@ use std::{
     fmt,
     future::{Future, poll_fn},
     rc::Rc,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicI64, Ordering::Relaxed},
+    },
     task::Poll,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -21,6 +24,10 @@ use crate::io::{
 };
 
 const RANDOM_BYTES: usize = 256;
+
+/// See [`Clock::replace_wall_clock`].
+static WALL_ORIGIN_MS: AtomicI64 = AtomicI64::new(SYSTEM_CLOCK);
+const SYSTEM_CLOCK: i64 = i64::MIN;
 
 /// Time, randomness and tasks of the shard it was made on; clones share them.
 #[derive(Clone)]
@@ -79,6 +86,17 @@ impl Env for RealEnv {
 
 impl Clock for RealEnv {
     fn wall_ms(&self) -> i64 {
+        match WALL_ORIGIN_MS.load(Relaxed) {
+            SYSTEM_CLOCK => self.system_ms(),
+            origin_ms => origin_ms.saturating_add_unsigned(self.monotonic_ns() / 1_000_000),
+        }
+    }
+
+    fn replace_wall_clock(&self, origin_ms: Option<i64>) {
+        WALL_ORIGIN_MS.store(origin_ms.unwrap_or(SYSTEM_CLOCK), Relaxed);
+    }
+
+    fn system_ms(&self) -> i64 {
         #[expect(clippy::disallowed_methods, reason = "the one real wall clock")]
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         // A clock before 1970 is as wrong as it gets; 0 sorts before every real time.

@@ -17,7 +17,12 @@ use crate::{
             files,
             names::{LOG_SUFFIX, PRODUCERS_SUFFIX, file_name},
         },
-        state::{FileOf, PathGuard, Shared, State, segment::Segment},
+        state::{
+            FileOf, PathGuard, Shared, State,
+            offsets::LogOffsets,
+            segment::Segment,
+            volume::{Volume, clock_guard::ClockJump},
+        },
         write::{append::roll_segment, checkpoint, flush, recycle, seal},
     },
     types::Offset,
@@ -36,6 +41,7 @@ pub(crate) struct LocalRetention {
 #[derive(Clone, Copy)]
 struct Check {
     now_ms: i64,
+    jump: ClockJump,
     local: Option<LocalRetention>,
 }
 
@@ -89,7 +95,7 @@ pub(crate) async fn apply_retention<E: Env>(
     now_ms: i64,
     local: Option<LocalRetention>,
 ) -> Result<usize> {
-    let check = Check { now_ms, local };
+    let check = Check { now_ms, jump: shared.volume.clock_jump(), local };
     shared.volume.health().failure().map_or(Ok(()), Err)?;
     let active = shared.state.borrow_mut().active().base;
     resolve_age(shared, active, check).await;
@@ -99,12 +105,12 @@ pub(crate) async fn apply_retention<E: Env>(
             return Err(error.clone());
         }
         let expiration_ms = state.settings.producer_id_expiration_ms;
-        state.producers.expire(now_ms, expiration_ms);
+        state.producers.expire(now_ms + check.jump.accepted_ms(expiration_ms), expiration_ms);
         // Compaction has removed the aborted records before the first dirty offset.
         let first = state.segments.front().map_or(Offset(0), |segment| segment.base);
         let gone = first.max(state.tasks.cleaner.first_dirty());
         state.producers.transactions_mut().forget_aborted_before(gone);
-        roll_when_aged(&mut state, check, shared.volume.keeps_headroom())
+        roll_when_aged(&mut state, check, &shared.volume)
     };
     if flush {
         flush::request(shared);
@@ -125,8 +131,14 @@ pub(crate) async fn apply_retention<E: Env>(
 fn note_overdue<E: Env>(state: &mut State<E>, check: Check) {
     let limits = check.limits(state);
     let oldest = state.segments.front().filter(|it| it.size > 0 && it.end <= limits.below);
-    let is_overdue = oldest.is_some_and(|it| is_expired(it, limits.ms, check.now_ms));
-    state.tasks.retention.set_overdue(is_overdue);
+    let is_overdue = oldest.is_some_and(|it| is_expired(it, limits.ms, check));
+    let is_emptied = oldest.is_some_and(|it| is_emptied(it, &state.offsets));
+    state.tasks.retention.set_overdue(is_overdue || is_emptied);
+}
+
+/// Whether the segment has committed records, and all of them are below the log start.
+fn is_emptied<F>(segment: &Segment<F>, offsets: &LogOffsets) -> bool {
+    segment.base < offsets.log_start() && offsets.log_start() == offsets.high_watermark()
 }
 
 /// The right to remove segments. Two checks at once could rename them out of order, and a power
@@ -170,18 +182,21 @@ async fn remove_what_may_go<E: Env>(shared: &Rc<Shared<E>>, check: Check) -> Res
 /// Kafka rolls a segment that would be removed were it not the active one. Returns whether it waits
 /// for a flush: one is due though the topic's own settings may never ask for it.
 ///
-/// A full log never stores its last batches by itself. If it `has_headroom` to store them in, it
+/// A full log never stores its last batches by itself. If it has headroom to store them in, it
 /// rolls first, so that no new record joins the expired ones.
-fn roll_when_aged<E: Env>(state: &mut State<E>, check: Check, has_headroom: bool) -> bool {
+fn roll_when_aged<E: Env>(state: &mut State<E>, check: Check, volume: &Volume<E>) -> bool {
+    let has_headroom = volume.keeps_headroom();
     let (retention_ms, now_ms) = (check.limits(state).ms, check.now_ms);
     let end = state.offsets.log_end();
-    // A tiered follower has no retention of its own that would end its last segment.
-    let is_deleted = check.local.is_some() && state.offsets.log_start() == end;
     let settled = state.offsets.durable_end() == end && state.offsets.high_watermark() == end;
     let is_stuck = has_headroom && state.tasks.out_of_space.is_active();
+    let offsets = state.offsets;
     let segment = state.active();
+    // Nothing else ends the last segment of a tiered follower, or of a log on a full disk.
+    let is_deleted = (check.local.is_some() || has_headroom || volume.is_out_of_space())
+        && (offsets.log_start() == end || (is_stuck && is_emptied(segment, &offsets)));
     let is_due = is_deleted
-        || is_expired(segment, retention_ms, now_ms)
+        || is_expired(segment, retention_ms, check)
         || recycle::has_lingered(segment, now_ms);
     let aged = segment.size > 0 && is_due;
     if aged && (settled || is_stuck) {
@@ -202,9 +217,11 @@ fn cutoff_ms(retention_ms: i64, now_ms: i64) -> Option<i64> {
     (retention_ms >= 0).then(|| now_ms.saturating_sub(retention_ms))
 }
 
-fn is_expired<F>(segment: &Segment<F>, retention_ms: i64, now_ms: i64) -> bool {
-    let cutoff_ms = cutoff_ms(retention_ms, now_ms);
-    cutoff_ms.is_some_and(|cutoff_ms| segment.age.is_expired(newest_ms(segment), cutoff_ms))
+fn is_expired<F>(segment: &Segment<F>, retention_ms: i64, check: Check) -> bool {
+    let Some(cutoff_ms) = cutoff_ms(retention_ms, check.now_ms) else { return false };
+    let (age, newest_ms) = (segment.age, newest_ms(segment));
+    age.is_expired(newest_ms, cutoff_ms)
+        || age.is_idle_since(newest_ms, cutoff_ms + check.jump.accepted_ms(retention_ms))
 }
 
 /// Reads from disk what decides whether the segment at `base` has expired, if that is in doubt.
@@ -252,7 +269,7 @@ fn next_to_remove<E: Env>(shared: &Shared<E>, check: Check) -> Option<Offset> {
     assert!(!state.status.is_corrupt(), "a corrupt log keeps all it has");
     let limits = check.limits(&state);
     let oldest = state.segments.front()?;
-    let too_old = is_expired(oldest, limits.ms, check.now_ms);
+    let too_old = is_expired(oldest, limits.ms, check);
     let keep_bytes = u64::try_from(limits.bytes).ok();
     let too_much = || keep_bytes.is_some_and(|keep| is_enough_without_oldest(&state, keep));
     let deleted = oldest.end <= state.offsets.log_start();

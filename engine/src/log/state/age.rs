@@ -61,6 +61,11 @@ impl Age {
         newest_ms < cutoff_ms && (!may_be_untimed || self.last_append_ms < cutoff_ms)
     }
 
+    /// Whether both the largest timestamp and the last append are older than `cutoff_ms`.
+    pub(crate) fn is_idle_since(self, newest_ms: i64, cutoff_ms: i64) -> bool {
+        newest_ms.max(self.last_append_ms) < cutoff_ms
+    }
+
     /// Whether [`Age::read`] might find that the segment has expired.
     pub(crate) fn is_in_doubt(self, newest_ms: i64, cutoff_ms: i64) -> bool {
         let can_learn = !self.is_last_append_known || self.needs_headers();

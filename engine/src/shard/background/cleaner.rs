@@ -13,7 +13,10 @@ use crate::{
     limits::{CLEAN_BACKOFF_MIN_MS, CLEAN_BACKOFF_PIECE},
     log::{CleanerLimits, DirtyRatio},
     replica::Leader,
-    shard::{Shard, partition::Partition},
+    shard::{
+        Shard,
+        partition::{Partition, settings},
+    },
     types::{TopicPartition, lean::LeanSort},
 };
 
@@ -101,6 +104,7 @@ impl<E: Env> Shard<E> {
     fn dirty(&self) -> Vec<(Rc<Partition<E>>, DirtyRatio)> {
         let partitions = self.inner.partitions.all();
         let with_dirt = |partition: Rc<Partition<E>>| {
+            settings::refresh(&self.inner.context, partition.id.topic, &partition.log());
             let dirt = partition.log().dirty_ratio(partition.log().guarded_wall_ms())?;
             Some((partition, dirt))
         };

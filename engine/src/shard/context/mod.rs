@@ -12,6 +12,7 @@ use std::{
 
 use self::{at_start::AtStart, log_directory::LogDirectory};
 use crate::{
+    config::ExpiryFloor,
     io::{
         Env,
         buf::Pool,
@@ -34,6 +35,7 @@ pub(super) struct Context<E: Env> {
     stop: Signal,
     activity: Cell<Activity>,
     rates: NodeRates,
+    expiry_floor: Cell<ExpiryFloor>,
 }
 
 impl<E: Env> Context<E> {
@@ -48,8 +50,20 @@ impl<E: Env> Context<E> {
     ) -> Self {
         assert!(!directories.is_empty(), "there is a disk");
         let (at_start, image) = (AtStart::new(absent, &image), RefCell::new(image));
-        let (stop, activity, rates) = Default::default();
-        Self { id, env, pool, postbox, directories, at_start, image, stop, activity, rates }
+        let (stop, activity, rates, expiry_floor) = Default::default();
+        Self {
+            id,
+            env,
+            pool,
+            postbox,
+            directories,
+            at_start,
+            image,
+            stop,
+            activity,
+            rates,
+            expiry_floor,
+        }
     }
 
     /// Makes the background transfers of this shard and its disks count against `rates`.
@@ -109,6 +123,16 @@ impl<E: Env> Context<E> {
     /// The signal that fires when the shard begins to stop. It is never rearmed.
     pub(super) fn stop(&self) -> &Signal {
         &self.stop
+    }
+
+    /// What this node must keep for the sake of the other nodes.
+    pub(super) fn expiry_floor(&self) -> ExpiryFloor {
+        self.expiry_floor.get()
+    }
+
+    pub(super) fn set_expiry_floor(&self, floor: ExpiryFloor) {
+        assert!(floor.margin_ms >= 0, "doubt about the time never shortens a period");
+        self.expiry_floor.set(floor);
     }
 
     pub(super) fn activity(&self) -> Activity {

@@ -181,7 +181,12 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
     fn now(&self) -> Now {
         let env = self.shard.env();
         let wall_ms = env.wall_ms();
-        let jumped_ms = wall_ms - self.shard.log_directories()[0].volume.guarded_wall_ms();
+        let (context, volume) =
+            (&self.shard.inner.context, &self.shard.log_directories()[0].volume);
+        let own_ms = L::EXPIRY.value_in(context.image().config());
+        let period_ms = context.expiry_floor().period_ms(L::EXPIRY, own_ms);
+        let trusted_ms = volume.guarded_wall_ms() + volume.clock_jump().accepted_ms(period_ms);
+        let jumped_ms = wall_ms - trusted_ms.saturating_sub(period_ms - own_ms).max(0);
         Now { monotonic_ms: env.monotonic_ns() / 1_000_000, wall_ms, jumped_ms }
     }
 

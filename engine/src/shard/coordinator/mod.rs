@@ -16,6 +16,7 @@ pub(super) use self::driver::Driver;
 use self::{batches::Batches, load::Replay};
 use super::Shard;
 use crate::{
+    config::Expiry,
     coordination::{Now, Ticket},
     io::Env,
 };
@@ -30,6 +31,9 @@ pub(super) trait Logic<E: Env>: Sized + 'static {
 
     /// What the broker's log calls it, and what it coordinates.
     const NAMES: (&'static str, &'static str);
+
+    /// The setting by which its state expires.
+    const EXPIRY: Expiry;
 
     /// Whether it has work that no caller waits for, so that a dropped state must be loaded again
     /// even if no call comes.

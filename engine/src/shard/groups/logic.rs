@@ -5,6 +5,7 @@ use std::{cell::RefCell, rc::Rc, sync::Arc};
 use super::load::Loaded;
 use crate::{
     batch::BatchOptions,
+    config::Expiry,
     group::{
         Actions, Coordinator, Now, Ticket, Work,
         call::{Call, GroupResponse, Outcome, Refusal},
@@ -62,6 +63,7 @@ impl<E: Env> Logic<E> for Groups {
     type Refusal = Refusal;
 
     const NAMES: (&'static str, &'static str) = ("group coordinator", "groups");
+    const EXPIRY: Expiry = Expiry::Offsets;
     const RELOADS_WITHOUT_CALLS: bool = false;
 
     fn empty(shard: &Shard<E>) -> Loaded {

@@ -22,7 +22,7 @@ use crate::{
         CREATED_AT_ONCE, HEARTBEAT_INTERVAL, OPENED_AT_ONCE, OPENING_BUFFER_BYTES,
         SHARED_SYNC_FROM_PARTITIONS,
     },
-    log::{Log, Settings},
+    log::Log,
     meta::{Image, Topic},
     shard::{
         Shard,
@@ -291,7 +291,9 @@ impl<E: Env> Shard<E> {
                 if let Some(state) = topic.partition(partition.partition) {
                     found.raise_epoch_if_alone(state.leader_epoch);
                 }
-                if let Err(error) = found.log().set_settings(self.settings_of(topic)) {
+                if let Err(error) =
+                    found.log().set_settings(settings::in_force(&self.inner.context, topic))
+                {
                     crate::notice!(
                         "millrace: cannot apply the new settings to partition {}-{}, which keeps \
                          its previous ones: {error}",
@@ -306,13 +308,6 @@ impl<E: Env> Shard<E> {
             }
         }
         unopened
-    }
-
-    fn settings_of(&self, topic: &Topic) -> Settings {
-        let expiration_ms = self.image().config().producer_id_expiration_ms;
-        let own =
-            settings::of_topic(&topic.config, i64::try_from(expiration_ms).unwrap_or(i64::MAX));
-        settings::in_state(own, self.image().mirror_state(topic.id))
     }
 
     /// Opens a partition's log in the log directory `at`, and serves it from then on.
@@ -362,7 +357,7 @@ impl<E: Env> Shard<E> {
             directory.volume.clone(),
             self.pool().clone(),
             directory.path.join(name),
-            self.settings_of(topic),
+            settings::in_force(&self.inner.context, topic),
         )
         .await?;
         let mut recovered = self.inner.recovered.get();

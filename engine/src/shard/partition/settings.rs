@@ -1,6 +1,56 @@
 //! Converts a topic's configuration into the settings of its logs.
 
-use crate::{config::TopicConfig, log::Settings, types::MirrorState};
+use crate::{
+    config::{Expiry, ExpiryFloor, NEVER, TopicConfig},
+    io::Env,
+    log::{Log, Settings},
+    meta::Topic,
+    shard::context::Context,
+    types::{MirrorState, TopicId},
+};
+
+/// The settings that the logs of a topic obey on this node.
+pub(in crate::shard) fn in_force<E: Env>(context: &Context<E>, topic: &Topic) -> Settings {
+    let image = context.image();
+    let own = of_topic(&topic.config, Expiry::ProducerIds.value_in(image.config()));
+    let raised = raise(own, &context.expiry_floor().for_topic(&topic.overrides));
+    in_state(raised, image.mirror_state(topic.id))
+}
+
+/// Updates the log of a cluster member before retention or compaction. The expiry floor changes
+/// without new metadata.
+pub(in crate::shard) fn refresh<E: Env>(context: &Context<E>, topic: TopicId, log: &Log<E>) {
+    let image = context.image().clone();
+    if let Some(topic) = image.topic_by_id(topic).filter(|_| image.is_replicated()) {
+        let _reported_when_the_topic_changed = log.set_settings(in_force(context, topic));
+    }
+}
+
+/// Makes the settings keep at least what the other nodes keep.
+fn raise(mut own: Settings, floor: &ExpiryFloor) -> Settings {
+    if !floor.allows(Expiry::Deletion) {
+        (own.retention_ms, own.retention_bytes) = (-1, -1);
+    }
+    if own.retention_ms >= 0 {
+        own.retention_ms = floor.period_ms(Expiry::RetentionMs, own.retention_ms);
+    }
+    if own.retention_bytes >= 0 {
+        own.retention_bytes = floor.raise(Expiry::RetentionBytes, own.retention_bytes);
+    }
+    if floor.raise(Expiry::CompactionLag, own.min_compaction_lag_ms) > 0 {
+        own.min_compaction_lag_ms =
+            floor.period_ms(Expiry::CompactionLag, own.min_compaction_lag_ms);
+    }
+    // Compaction stores when a tombstone expires, so it waits until that is known.
+    let knows_expiry = floor.allows(Expiry::Tombstones) || own.delete_retention_ms == NEVER;
+    own.compact &= floor.allows(Expiry::Compaction) && knows_expiry && floor.margin_ms != NEVER;
+    if knows_expiry {
+        own.delete_retention_ms = floor.raise(Expiry::Tombstones, own.delete_retention_ms);
+    }
+    own.producer_id_expiration_ms =
+        floor.period_ms(Expiry::ProducerIds, own.producer_id_expiration_ms);
+    own
+}
 
 /// The log settings of a topic; `None` of the configuration is Kafka's -1 or "never".
 pub(in crate::shard) fn of_topic(config: &TopicConfig, producer_id_expiration_ms: i64) -> Settings {
@@ -35,7 +85,7 @@ pub(in crate::shard) fn of_topic(config: &TopicConfig, producer_id_expiration_ms
 }
 
 /// Turns off retention unless the topic is open, and compaction while it is sealed or fenced.
-pub(in crate::shard) fn in_state(settings: Settings, state: MirrorState) -> Settings {
+fn in_state(settings: Settings, state: MirrorState) -> Settings {
     if state == MirrorState::Open {
         return settings;
     }

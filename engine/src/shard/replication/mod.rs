@@ -355,6 +355,9 @@ impl<E: Env> Shard<E> {
             let elapsed_ms =
                 ((now_ns - before_ns) / 1_000_000).min(CLOCK_STEP_MAX.subsec_millis().into());
             before_ns = now_ns;
+            if let Some(floor) = self.replicator().vitals.expiry_floor() {
+                self.inner.context.set_expiry_floor(floor);
+            }
             self.tick(elapsed_ms);
             self.env().sleep(HEARTBEAT_INTERVAL).await;
         }

@@ -5,13 +5,13 @@
 use std::{
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
 
-use crate::{io::meter::Meter, types::ShardId};
+use crate::{config::ExpiryFloor, io::meter::Meter, types::ShardId};
 
 /// The signs of progress of one shard, for [`crate::cluster::Node::watch`]. Clones share them.
 #[derive(Clone, Debug)]
@@ -28,6 +28,8 @@ struct Inner {
     grace_ms: AtomicU64,
     lacks_majority: AtomicBool,
     has_blocked_leader: AtomicBool,
+    /// Neither side waits for this lock. Both try again at their next tick.
+    expiry_floor: Mutex<ExpiryFloor>,
 }
 
 impl Vitals {
@@ -43,6 +45,7 @@ impl Vitals {
             grace_ms,
             lacks_majority,
             has_blocked_leader,
+            expiry_floor: Mutex::new(ExpiryFloor::UNKNOWN),
         }))
     }
 
@@ -74,6 +77,17 @@ impl Vitals {
     pub(crate) fn set_cluster_state(&self, grace: Duration, has_majority: bool) {
         self.0.grace_ms.store(grace.as_millis().try_into().unwrap_or(u64::MAX), Relaxed);
         self.0.lacks_majority.store(!has_majority, Relaxed);
+    }
+
+    pub(crate) fn set_expiry_floor(&self, floor: ExpiryFloor) {
+        if let Ok(mut shared) = self.0.expiry_floor.try_lock() {
+            *shared = floor;
+        }
+    }
+
+    /// `None` if the control thread is just setting it.
+    pub(crate) fn expiry_floor(&self) -> Option<ExpiryFloor> {
+        self.0.expiry_floor.try_lock().ok().map(|floor| *floor)
     }
 
     /// The delay of a replica that is normal at the moment, because most nodes are slow.

@@ -7,6 +7,7 @@ use std::{
 
 use super::shutdown::Drained;
 use crate::{
+    config::ExpiryFloor,
     io::{Env, mesh::Mesh},
     shard::{
         Inner, Shard, ShardSetup,
@@ -64,6 +65,7 @@ impl<E: Env> Shard<E> {
         let directories = self.log_directories();
         directories.iter().for_each(|it| it.volume.keep_headroom());
         let disks = directories.iter().map(|it| (it.path.clone(), it.disk.metering().meter()));
+        self.inner.context.set_expiry_floor(ExpiryFloor::UNKNOWN);
         let vitals = Vitals::new(self.id(), disks.collect());
         let (inner, history) = (&self.inner, replication.history);
         let replicator = Replicator::new(replication, vitals, &inner.context, &inner.partitions);

@@ -300,7 +300,7 @@ impl<'a, E: Env> Upload<'a, E> {
         let (bytes, grown) = self.worker.env().run_long(encode).await;
         *index = grown;
         extended.index_bytes = u32::try_from(bytes.len()).expect("limits bound an index");
-        extended.uploaded_ms = self.log.guarded_wall_ms();
+        extended.uploaded_ms = self.worker.env().wall_ms();
         self.bytes += extended.bytes - range.bytes;
         self.put(extended.index_name(), bytes, None);
         Ok((extended, producers))

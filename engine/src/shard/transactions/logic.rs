@@ -5,6 +5,7 @@ use std::rc::Rc;
 use super::markers::MarkerWriter;
 use crate::{
     batch::{Header, Record},
+    config::Expiry,
     coordination::{Now, Ticket, record::RecordError},
     io::Env,
     limits::{EVENT_TEXT_CHARS, GROUP_RECORD_FRAME_BYTES},
@@ -61,6 +62,7 @@ impl<E: Env> Logic<E> for Transactions {
     type Refusal = Refusal;
 
     const NAMES: (&'static str, &'static str) = ("transaction coordinator", "transactions");
+    const EXPIRY: Expiry = Expiry::TransactionalIds;
     const RELOADS_WITHOUT_CALLS: bool = true;
 
     fn empty(shard: &Shard<E>) -> Coordinator {

@@ -15,7 +15,7 @@ use crate::{
             DescribeLogDirsTopic,
         },
     },
-    wire::{queues, set_aside, tier_status},
+    wire::{clocks, queues, set_aside, tier_status},
 };
 
 /// One directory of a broker's `log.dirs`.
@@ -97,6 +97,21 @@ impl Admin {
             let response = links.call_node(node_id, &request, deadline)?;
             checked(response.error_code, None)?;
             Ok(tier_status::decode(&response.unknown_tagged_fields))
+        })
+    }
+
+    /// The IDs of the nodes whose system clocks differ from the time that the broker `node_id`
+    /// uses, each with the milliseconds by which it is ahead. Kafka and Millrace 0.4.0 report none.
+    ///
+    /// # Errors
+    /// As [`Admin::set_aside_usage`].
+    pub fn clock_differences(&mut self, node_id: i32) -> Result<Vec<(i32, i64)>> {
+        let mut request = DescribeLogDirsRequest::default();
+        (request.topics, request.unknown_tagged_fields) = (Some(Vec::new()), clocks::encode(&[]));
+        self.call(|links, deadline| {
+            let response = links.call_node(node_id, &request, deadline)?;
+            checked(response.error_code, None)?;
+            Ok(clocks::decode(&response.unknown_tagged_fields))
         })
     }
 

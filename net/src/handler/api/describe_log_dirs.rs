@@ -17,7 +17,7 @@ use crate::{
         DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
         DescribeLogDirsResult, DescribeLogDirsTopic,
     },
-    wire::{queues, set_aside, tier_status},
+    wire::{clocks, queues, set_aside, tier_status},
 };
 
 /// The partitions that a request names; `None` for all.
@@ -72,6 +72,11 @@ pub(in crate::handler) async fn describe_log_dirs(
         // The nodes of one host share their bucket.
         status.problems.retain(|_| is_first);
         response.unknown_tagged_fields = tier_status::encode(Some(&status));
+    } else if let Some(status) = &broker.quorum
+        && is_first
+        && clocks::is_asked(&request.unknown_tagged_fields)
+    {
+        response.unknown_tagged_fields = clocks::encode(&status.clock_differences());
     } else if is_first && queues::is_asked(&request.unknown_tagged_fields) {
         response.unknown_tagged_fields =
             queues::encode_stalls(&broker.shard.stalled_queues().await);

@@ -9,7 +9,10 @@ use millrace_net::client::{
     error::ClientError,
 };
 
-use super::survey::{Survey, has_controller};
+use super::{
+    differences,
+    survey::{Survey, has_controller},
+};
 use crate::cluster::{
     layout::{Partition, counted, list, some_names},
     quorum::is_reachable,
@@ -56,6 +59,12 @@ impl Diagnosis {
             None => diagnosis.notes.push("The cluster does not describe its quorum.".to_owned()),
         }
         diagnosis.check_brokers(survey);
+        for (node, message) in differences::clocks(survey) {
+            let advice = "Correct the wrong clock, and check that its host runs NTP. Until then, \
+                          retention can be late.";
+            diagnosis.add("clock_differs", [node], message, advice);
+        }
+        diagnosis.notes.extend(differences::defaults(survey));
         diagnosis.check_partitions(survey);
         diagnosis.check_queues(survey);
         for error in &survey.gaps {

@@ -1,6 +1,7 @@
 //! `millrace cluster health`: whether a cluster is healthy, and if not, why and what to do.
 
 mod diagnosis;
+mod differences;
 mod survey;
 
 use std::{
@@ -34,8 +35,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 ///
 /// A cluster is healthy if it has a controller, all voters and brokers respond, no disk has failed
 /// or is nearly full, set-aside records are within their budget, the bucket of tiered storage
-/// works, no share group is stalled, and all partitions have a leader and all their replicas in
-/// sync.
+/// works, the clocks agree, no share group is stalled, and all partitions have a leader and all
+/// their replicas in sync.
 #[derive(Debug, Args)]
 #[command(mut_arg("timeout_ms", |arg| arg.help(
     "How long a node may take for a response, in ms or with a unit [default: 5000]"

@@ -9,7 +9,7 @@ use std::{
 
 use millrace_engine::types::{SetAsideUsage, StalledQueue, TierStatus, lean::LeanCollect};
 use millrace_net::client::{
-    admin::{Admin, LeaderlessPartitions, LogDir, Quorum, Resource},
+    admin::{Admin, ConfigEntry, LeaderlessPartitions, LogDir, Quorum, Resource},
     config::ClientConfig,
     error::{ClientError, Kind, Result},
     links::bootstrap,
@@ -26,6 +26,9 @@ const TOPICS_READ_MAX: usize = 200;
 
 /// What a broker has said about its log directories, its bucket and its queues.
 pub struct Disks {
+    /// The nodes whose clocks differ from its time, and by how many milliseconds.
+    pub clocks: Vec<(i32, i64)>,
+    pub settings: Vec<ConfigEntry>,
     pub log_dirs: Vec<LogDir>,
     pub set_aside: Vec<(String, SetAsideUsage)>,
     pub bucket: TierStatus,
@@ -141,7 +144,10 @@ fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
     let set_aside = if_supported(admin.set_aside_usage(id)).transpose()?.unwrap_or_default();
     let bucket = if_supported(admin.tier_status(id)).transpose()?.flatten().unwrap_or_default();
     let stalls = if_supported(admin.stalled_queues(id)).transpose()?.unwrap_or_default();
-    Ok(Disks { log_dirs, set_aside, bucket, stalls })
+    let clocks = if_supported(admin.clock_differences(id)).transpose()?.unwrap_or_default();
+    // They only lead to notes, and hosted services may refuse to show them.
+    let settings = admin.describe_configs(&Resource::Broker(id), None).unwrap_or_default();
+    Ok(Disks { clocks, settings, log_dirs, set_aside, bucket, stalls })
 }
 
 /// A cluster that does not describe its quorum is taken to have a controller.

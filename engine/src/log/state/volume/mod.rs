@@ -36,7 +36,7 @@ use crate::{
     log::pacing::journal_demand::JournalDemand,
 };
 use cache::Cache;
-use clock_guard::ClockGuard;
+use clock_guard::{ClockGuard, ClockJump};
 use flush_queue::FlushQueue;
 use journal::{Journal, JournalOptions};
 use log_queue::LogQueue;
@@ -225,6 +225,11 @@ impl<E: Env> Volume<E> {
     #[must_use]
     pub fn health(&self) -> &DiskHealth {
         self.inner.disk.health()
+    }
+
+    /// See [`ClockGuard::jump`].
+    pub(crate) fn clock_jump(&self) -> ClockJump {
+        self.inner.clock_guard.jump(&self.inner.env)
     }
 
     /// See [`ClockGuard`].

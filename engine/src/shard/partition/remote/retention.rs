@@ -8,8 +8,9 @@ use crate::{
     limits::TIER_HEAD_START_MS,
     log::{LocalRetention, SegmentSpan},
     planted::{AnyBug, is_planted},
+    shard::partition::settings,
     tier::Manifest,
-    types::{MirrorState, Offset},
+    types::Offset,
 };
 
 /// The age of records whose largest timestamp may be missing or in the future.
@@ -31,10 +32,10 @@ impl<'a, E: Env> Retention<'a, E> {
         let image = self.0.context().image();
         let topic = image.topic_by_id(self.0.id.topic).filter(|topic| image.is_tiered(topic))?;
         let mut settings = image.config().tier_settings(&topic.overrides);
-        if !topic.config.cleanup_policy.delete || image.mirror_state(topic.id) != MirrorState::Open
-        {
-            settings.retention = Limits::default();
-        }
+        let log = settings::in_force(self.0.context(), topic);
+        let limit = |own: Option<u64>, in_force: i64| Some(own?.max(in_force.try_into().ok()?));
+        settings.retention.ms = limit(settings.retention.ms, log.retention_ms);
+        settings.retention.bytes = limit(settings.retention.bytes, log.retention_bytes);
         if topic.is_to_be_tiered() == Some(true) {
             settings.copy_lag.ms = Some(0);
         }
@@ -79,10 +80,16 @@ impl<'a, E: Env> Retention<'a, E> {
         let pieces = ranges.chain(segments);
         let mut total: u64 = limits.bytes.map_or(0, |_| pieces.clone().map(|it| it.1).sum());
         let (now_ms, committed) = (log.guarded_wall_ms(), log.offsets().high_watermark());
+        let jump = log.clock_jump();
         for (end, bytes, max_timestamp_ms, complete_ms) in pieces {
             let Some(complete_ms) = complete_ms.filter(|_| end <= committed) else { break };
             total = total.saturating_sub(bytes);
-            let is_old = |ms| age_ms(max_timestamp_ms, complete_ms, now_ms) > ms;
+            let is_old = |ms: u64| {
+                let since_upload_ms =
+                    age_ms(-1, complete_ms, now_ms + jump.accepted_ms(ms.cast_signed()));
+                age_ms(max_timestamp_ms, complete_ms, now_ms) > ms
+                    || (end <= manifest.end() && since_upload_ms > ms)
+            };
             if !limits.ms.is_some_and(is_old) && limits.bytes.is_none_or(|keep| total < keep) {
                 break;
             }
@@ -97,6 +104,7 @@ impl<'a, E: Env> Retention<'a, E> {
     pub(in crate::shard) async fn apply(&self) -> Result<usize> {
         let _change = self.0.replica.append_pause().change().await;
         let (log, now_ms) = (self.0.log(), self.0.log().guarded_wall_ms());
+        settings::refresh(self.0.context(), self.0.id.topic, &log);
         let Some((remote, settings)) = self.0.remote_records().zip(self.settings()) else {
             return log.apply_retention(now_ms).await;
         };

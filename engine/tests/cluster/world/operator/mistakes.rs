@@ -10,6 +10,9 @@ use millrace_engine::{
 use super::{BROKER, Places, Records, World, copies};
 use crate::{machine::VOTERS, volume::Volume};
 
+const WRONG_SETTINGS: [&str; 3] =
+    ["log.retention.ms=1", "log.retention.bytes=1", "log.cleanup.policy=compact"];
+
 #[derive(Clone, Copy, Debug)]
 pub enum Mistake {
     /// Some nodes start without their volumes, which then come back one at a time.
@@ -28,9 +31,14 @@ pub enum Mistake {
     KeepLeadersLog,
     RecoverQuorum,
     RestoreAllNodes,
+    /// A preferred leader starts with its clock a month ahead or behind.
+    WrongClock,
+    /// It starts with defaults under which records expire at once.
+    WrongSettings,
 }
 
 impl Mistake {
+    /// The mistakes with disks and procedures.
     pub const ALL: [Self; 12] = [
         Self::UnmountedVolumes,
         Self::UnmountedReplicas,
@@ -86,9 +94,41 @@ impl World {
             }
             Mistake::KeepLeadersLog => self.move_directories_away(load, &[replica])?,
             Mistake::RecoverQuorum => return self.recover_quorum(),
+            Mistake::WrongClock => {
+                let days = self.random.pick(&[30, 30, -30]);
+                self.lead_with(load, days * 86_400_000, None)?;
+            }
+            Mistake::WrongSettings => {
+                let setting = self.random.pick(&WRONG_SETTINGS);
+                self.lead_with(load, 0, Some(setting))?;
+            }
             Mistake::RestoreAllNodes => self.restore_all()?,
         }
         Ok(served)
+    }
+
+    /// Restarts the preferred leader with this clock and setting, alone or with all other nodes.
+    /// It follows and leads for some retention checks, and is then corrected.
+    fn lead_with(
+        &mut self,
+        load: usize,
+        ahead_ms: i64,
+        setting: Option<&str>,
+    ) -> Result<(), String> {
+        let (at, (id, _)) = (self.machines_of(load)[0], self.state(load).expect("it exists"));
+        let stopped = if self.random.chance(30) { self.shuffled(0..=BROKER) } else { vec![at] };
+        self.stop(&stopped)?;
+        self.say(format_args!("node {} is {ahead_ms} ms ahead, and has {setting:?}", at + 1));
+        self.machines[at].set_clock_ahead(ahead_ms);
+        self.machines[at].misconfigure(setting);
+        self.start(&stopped)?;
+        self.recover()?;
+        self.idle(4_000)?;
+        self.submit(Command::ChangePartitions(vec![(id, PartitionChange::ElectPreferred)]));
+        self.run_at_most(6_000, |_| false)?;
+        self.machines[at].set_clock_ahead(0);
+        self.machines[at].misconfigure(None);
+        if setting.is_some() { self.stop(&[at]) } else { Ok(()) }
     }
 
     fn move_replicas(&mut self, load: usize, machines: &[usize]) -> Result<(), String> {
