@@ -375,6 +375,7 @@ fn empty_a_full_cluster(must_restart: bool, arguments: &[&str]) {
     assert_eq!(rig.cluster.values("kept"), ["before", "after"]);
 }
 
+const DELETE_RECORDS: [&str; 2] = ["delete-records", "--before-offset=-1"];
 const SHORTEN_RETENTION: [&str; 3] = ["alter", "--config", "retention.ms=1000"];
 
 #[test]
@@ -385,6 +386,17 @@ fn a_shorter_retention_empties_a_full_cluster() {
 #[test]
 fn a_full_cluster_restarts_and_a_deletion_empties_it() {
     empty_a_full_cluster(true, &["delete"]);
+}
+
+#[test]
+fn deleting_records_empties_a_full_cluster() {
+    empty_a_full_cluster(false, &DELETE_RECORDS);
+}
+
+#[test]
+#[ignore = "long: fills three disks"]
+fn deleting_records_empties_a_full_cluster_after_a_restart() {
+    empty_a_full_cluster(true, &DELETE_RECORDS);
 }
 
 #[test]

@@ -65,7 +65,8 @@ pub(crate) enum ToFollower {
     Truncate { session: u64, epoch: i32, end: i64, log_start: i64 },
     /// The follower must discard its log and copy from `log_start`.
     Restart { session: u64, log_start: i64 },
-    /// The next `bytes` of the payload are whole batches. There may be none.
+    /// The next `bytes` of the payload are whole batches. There may be none. The follower deletes
+    /// the records below `log_start`, which can be lower than the start of the leader's log.
     Records { session: u64, bytes: u32, high_watermark: i64, log_start: i64 },
     /// The response to a call below [`RESPONSE_LEVEL`]. It can hold only a transaction's permit.
     Reply { call: u64, number: i64, coordinator_epoch: i32, failure: u8 },

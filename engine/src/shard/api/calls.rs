@@ -7,7 +7,7 @@ use crate::{
     shard::{
         Shard,
         failure::Failure,
-        partition::{Partition, remote::search::Hit},
+        partition::{Partition, deletion::Deletion, remote::search::Hit},
         requests::Request,
         values::tier::TierOffset,
     },
@@ -105,7 +105,6 @@ impl<E: Env> Partition<E> {
             | Call::MaxTimestamp
             | Call::StableAtTimestamp
             | Call::StableMaxTimestamp
-            | Call::DeleteRecords
                 if !self.knows_high_watermark() =>
             {
                 Err(Failure::Busy)
@@ -126,7 +125,10 @@ impl<E: Env> Partition<E> {
             }
             // The shard's to do.
             Call::MoveTo => Err(Failure::Invalid),
-            Call::DeleteRecords => self.delete_records(argument).await,
+            Call::DeleteRecords => {
+                let start = Deletion::new(self).run(argument).await?;
+                Ok(CallResponse { offset: start.0, ..CallResponse::NONE })
+            }
             Call::EpochEnd => {
                 let asked = LeaderEpoch(i32::try_from(argument).unwrap_or(i32::MAX));
                 if self.mirroring.is_epoch_end_pending(asked) {
@@ -156,25 +158,5 @@ impl<E: Env> Partition<E> {
                 ..self.position(record.offset, epoch)
             },
         )
-    }
-
-    async fn delete_records(&self, argument: i64) -> Result<CallResponse, Failure> {
-        let high_watermark = self.log().offsets().high_watermark();
-        let to = if argument == -1 { high_watermark } else { Offset(argument) };
-        if to < Offset(0) || to > high_watermark {
-            return Err(Failure::OffsetOutOfRange);
-        }
-        // The handler's image was older. It refuses the client's retry with the real reason.
-        let check_open =
-            || if self.mirroring.state().is_frozen() { Err(Failure::NotOwner) } else { Ok(()) };
-        check_open()?;
-        self.tier().delete_below(to).await?;
-        let change = self.append_pause.change().await;
-        check_open()?;
-        let local = self.log().delete_records(to).await.map_err(|e| Failure::from(e.kind()))?;
-        drop(change);
-        self.deleted_everywhere(local).await?;
-        let start = self.readable_start().unwrap_or(to);
-        Ok(CallResponse { offset: start.0, ..CallResponse::NONE })
     }
 }

@@ -6,6 +6,7 @@
 //! batches that it has not written fail, and the others still become durable.
 
 mod append_pause;
+pub(super) mod deletion;
 pub(super) mod events;
 pub(super) mod listeners;
 mod mirror;

@@ -1,6 +1,6 @@
 //! What a replica is to its partition at the moment, and what follows for its requests.
 
-use std::{rc::Rc, time::Duration};
+use std::rc::Rc;
 
 use super::Partition;
 use crate::{
@@ -11,9 +11,6 @@ use crate::{
     shard::failure::Failure,
     types::{LeaderEpoch, NodeId, Offset},
 };
-
-/// How often DeleteRecords checks whether the followers have deleted the records too.
-const DELETION_POLL: Duration = Duration::from_millis(5);
 
 /// The stream of batches from a leader to one follower.
 pub(in crate::shard) trait Outflow {
@@ -198,21 +195,5 @@ impl<E: Env> Partition<E> {
     pub(in crate::shard) fn knows_high_watermark(&self) -> bool {
         let high_watermark = self.log().offsets().high_watermark();
         self.ask_leader(|leader| leader.knows_high_watermark(high_watermark)).unwrap_or(true)
-    }
-
-    /// Completes when the in-sync replicas have deleted the records below `start`.
-    pub(in crate::shard) async fn deleted_everywhere(&self, start: Offset) -> Result<(), Failure> {
-        let epoch = self.epoch();
-        self.wake_feeds();
-        while self.is_replicated() {
-            let progress = self.ask_leader(|it| (it.is_deleted_below(start), it.has_min_isr()));
-            match progress.filter(|_| self.epoch() == epoch) {
-                None => return Err(Failure::NotOwner),
-                Some((true, _)) => break,
-                Some((_, false)) => return Err(Failure::NotEnoughReplicas),
-                Some(_) => self.context().env().sleep(DELETION_POLL).await,
-            }
-        }
-        Ok(())
     }
 }

@@ -163,7 +163,11 @@ impl<E: Env> Downstream<E> {
             }
             ToLeader::Unsubscribe { session } => {
                 self.waiting.borrow_mut().remove(&session);
-                feed(session).iter().for_each(Feed::unsubscribe);
+                if let Some(feed) = feed(session) {
+                    // A follower on a full disk unsubscribes at once, to get only the offsets.
+                    feed.deliver(&Chain::new());
+                    feed.unsubscribe();
+                }
             }
             ToLeader::Ack { session, ack_end, log_start } => {
                 return feed(session)
@@ -240,24 +244,27 @@ impl<E: Env> Downstream<E> {
             .then_some(partition)
     }
 
-    /// Whether a follower's records may differ from those before the leader's log start. It would
-    /// soon delete them. After an unclean election they may be the last copy, and a tiered follower
-    /// would keep their producers and their open transactions.
+    /// Whether a follower's records may differ from those before the leader's log start, and
+    /// whether it must start again instead of deleting them. After an unclean election they may be
+    /// the last copy, and a tiered follower would keep their producers and their open transactions.
     fn doubts(
         &self,
         partition: &Partition<E>,
         (node, follower): (NodeId, &FollowerLog),
         leader: &LeaderLog,
-    ) -> bool {
+    ) -> (bool, bool) {
         let image = self.shard.replicator().image();
-        let Some(state) = hosted(&image, partition.id) else { return false };
+        let Some(state) = hosted(&image, partition.id) else { return (false, false) };
         let may_be_last_copy =
             state.unclean_epoch > Some(follower.last_epoch) && follower.start < leader.start;
-        follower.start < follower.end
+        let may_differ = follower.start < follower.end
             && leader.start > Offset(0)
             && leader.shared_epoch.is_none_or(|(_, end)| end <= leader.start)
-            && (may_be_last_copy || partition.tier().remote_records().is_some())
-            && !state.is_electable(node)
+            && !state.is_electable(node);
+        (
+            may_differ,
+            may_differ && (may_be_last_copy || partition.tier().remote_records().is_some()),
+        )
     }
 
     /// Answers a subscription. Returns `false` if it must wait.
@@ -279,7 +286,7 @@ impl<E: Env> Downstream<E> {
             shared_epoch: log.epoch_end(follower.last_epoch),
             first_epoch_start: log.first_epoch_start(),
         };
-        let is_suspect = self.doubts(&partition, (node, &follower), &leader);
+        let (is_unverified, is_suspect) = self.doubts(&partition, (node, &follower), &leader);
         let verdict =
             if is_suspect { Verdict::Restart } else { replica::compare(follower, leader) };
         let log_start = leader.start.0;
@@ -300,7 +307,8 @@ impl<E: Env> Downstream<E> {
         }
         self.push(answer, &Chain::new());
         if verdict == Verdict::Continue {
-            let feed = Feed::new(session, node, end, &partition, self);
+            let unverified_end = is_unverified.then_some(leader.start);
+            let feed = Feed::new(session, node, end, unverified_end, &partition, self);
             partition.update_leader(|leader, feeds| {
                 feeds
                     .extract_if(.., |old| old.follower() == node)

@@ -12,6 +12,7 @@ use crate::{
     limits::{REPLICATION_READ_BYTES, THROTTLE_BURST_MS},
     log::{ColdRead, LogOffsets, Read},
     peer::replication::ToFollower,
+    planted::{AnyBug, is_planted},
     shard::partition::{Partition, role::Outflow},
     types::{NodeId, Offset},
 };
@@ -24,8 +25,13 @@ pub(super) struct Feed<E: Env> {
     downstream: Weak<Downstream<E>>,
     /// The end of the follower's log once it has appended all that was sent.
     next: Cell<Offset>,
-    /// The high watermark and the log start that were sent last.
+    /// The high watermark and the log start at the last message.
     sent: Cell<(Offset, Offset)>,
+    /// The offset below which the follower was last told to delete.
+    sent_start: Cell<Offset>,
+    /// The follower's records below this offset may differ from those that the leader had. It gets
+    /// no others until it has deleted them.
+    unverified_end: Cell<Option<Offset>>,
     /// Whether it is in a queue of its link, or being read for.
     is_queued: Cell<bool>,
     has_ended: Cell<bool>,
@@ -40,6 +46,7 @@ impl<E: Env> Feed<E> {
         session: u64,
         follower: NodeId,
         next: Offset,
+        unverified_end: Option<Offset>,
         partition: &Rc<Partition<E>>,
         downstream: &Rc<Downstream<E>>,
     ) -> Rc<Self> {
@@ -51,6 +58,8 @@ impl<E: Env> Feed<E> {
             downstream: Rc::downgrade(downstream),
             next: Cell::new(next),
             sent: Cell::new((Offset(-1), Offset(-1))),
+            sent_start: Cell::new(Offset(-1)),
+            unverified_end: Cell::new(unverified_end),
             is_queued: Cell::new(false),
             has_ended: Cell::new(false),
             lag: Cell::new(i64::MAX),
@@ -90,11 +99,15 @@ impl<E: Env> Feed<E> {
     }
 
     /// Returns `false` if the follower claims what it was never sent.
-    pub(super) fn acknowledge(&self, ack_end: Offset, log_start: Offset) -> bool {
+    pub(super) fn acknowledge(self: &Rc<Self>, ack_end: Offset, log_start: Offset) -> bool {
         let is_plausible = ack_end <= self.next.get();
         if let Some(partition) = self.partition().filter(|_| is_plausible) {
             partition
                 .update_leader(|leader, _| leader.acknowledged(self.follower, ack_end, log_start));
+        }
+        if self.unverified_end.get().is_some_and(|end| end <= log_start) {
+            self.unverified_end.set(None);
+            self.request_turn();
         }
         is_plausible
     }
@@ -109,6 +122,10 @@ impl<E: Env> Feed<E> {
             self.is_queued.set(false);
             return None;
         }
+        if self.unverified_end.get().is_some() {
+            self.deliver(&Chain::new());
+            return None;
+        }
         let from = self.next.get().max(offsets.log_start());
         match log.read_tail(from, max_bytes.min(REPLICATION_READ_BYTES), offsets.log_end()) {
             Read::Cold(cold) => return Some(cold),
@@ -116,6 +133,16 @@ impl<E: Env> Feed<E> {
             Read::Empty | Read::OutOfRange => self.deliver(&Chain::new()),
         }
         None
+    }
+
+    /// The offset below which the follower is to delete. The leader's retention does not count,
+    /// because each follower applies its own. A tiered follower has none.
+    fn start_to_adopt(&self, partition: &Partition<E>) -> Offset {
+        let log = partition.log();
+        if partition.tier().remote_records().is_some() || is_planted(AnyBug::ExpireByOwnView) {
+            return log.offsets().log_start();
+        }
+        log.requested_start().max(self.unverified_end.get().unwrap_or_default())
     }
 
     /// Sends the next batches, which may be none, and asks for another turn if more are left.
@@ -135,7 +162,9 @@ impl<E: Env> Feed<E> {
             return self.unsubscribe();
         }
         let marks = (offsets.high_watermark(), offsets.log_start());
-        if self.sent.replace(marks) == marks && batches.is_empty() {
+        let start = self.start_to_adopt(&partition);
+        let sent = (self.sent.replace(marks), self.sent_start.replace(start));
+        if sent == (marks, start) && batches.is_empty() {
             return;
         }
         let mut at = 0;
@@ -147,7 +176,7 @@ impl<E: Env> Feed<E> {
         assert!(self.next.get() <= offsets.log_end(), "only the log is sent");
         let bytes = u32::try_from(at).expect("a batch is smaller than 2 GiB");
         self.allowance.set(self.allowance.get().map(|left| left - i64::from(bytes)));
-        let (high_watermark, log_start) = (marks.0.0, marks.1.0);
+        let (high_watermark, log_start) = (marks.0.0, start.0);
         downstream.push(ToFollower::Records { session, bytes, high_watermark, log_start }, batches);
         if at > 0 && self.next.get() < offsets.log_end() {
             self.request_turn();

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use super::{hosted, subscription::Subscription, upstream::Upstream};
 use crate::{
+    error::Kind,
     group::OFFSETS_TOPIC,
     io::Env,
     meta::{Image, PartitionState},
@@ -86,7 +87,7 @@ impl<E: Env> Shard<E> {
             && !replicator.refusals.has(id)
             && !replicator.repairs.pauses_copy(partition)
             && (!is_same_epoch || partition.tier().gate().deferred_restart().is_none())
-            && partition.log().failure().is_none();
+            && partition.log().failure().is_none_or(|it| it.kind() == Kind::Full);
         let leader = image.broker(state.leader).filter(|it| it.node != own && may_follow);
         let Some(leader) = leader else { return partition.set_role(Role::Idle, epoch) };
         if !is_same_epoch || partition.subscription().is_none() {

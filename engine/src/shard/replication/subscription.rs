@@ -3,6 +3,7 @@
 //!
 //! Batches that the log cannot take yet wait here and keep their credit. If the log is out of
 //! space, the subscription ends, so that it does not hold up the other partitions of the link.
+//! Until there is space, further ones only ask for the log start, which DeleteRecords may raise.
 
 use std::{
     cell::{Cell, RefCell},
@@ -18,6 +19,7 @@ use crate::{
         Env,
         buf::{Chain, TailBuf},
     },
+    limits::FULL_FOLLOWER_POLL,
     log::AppendError,
     peer::replication::{Subscribe, ToFollower, ToLeader},
     planted::{AnyBug, is_planted},
@@ -37,6 +39,8 @@ enum Phase {
     /// The log is being prepared for gaps.
     Preparing,
     Copying,
+    /// The log is out of space. The request was withdrawn at once, so no batches are sent.
+    Polling,
     Ended,
 }
 
@@ -99,8 +103,10 @@ impl<E: Env> Subscription<E> {
     /// The connection has broken.
     pub(super) fn disconnect(self: &Rc<Self>) {
         match self.phase.get() {
-            // The task that prepares the log must not find the next connection's phase.
-            Phase::Preparing => self.partition().iter().for_each(|partition| partition.resign()),
+            // The task of such a phase must not find the next connection's phase.
+            Phase::Preparing | Phase::Polling => {
+                self.partition().iter().for_each(|partition| partition.resign())
+            }
             _ => {
                 self.partition().inspect(|partition| partition.invalidate_watchers());
                 self.phase.set(Phase::New);
@@ -109,6 +115,17 @@ impl<E: Env> Subscription<E> {
                 self.request_turn();
             }
         }
+    }
+
+    /// The message that follows the request of a log that is out of space, in the same frame.
+    pub(super) fn withdrawal(self: &Rc<Self>, shard: &Shard<E>) -> Option<ToLeader> {
+        (self.phase.get() == Phase::Polling).then_some(())?;
+        let (subscription, env) = (self.clone(), shard.env().clone());
+        shard.env().spawn(async move {
+            env.sleep(FULL_FOLLOWER_POLL).await;
+            subscription.partition().inspect(|partition| partition.resign());
+        });
+        Some(ToLeader::Unsubscribe { session: self.session })
     }
 
     pub(super) fn is_stalled(&self) -> bool {
@@ -123,7 +140,7 @@ impl<E: Env> Subscription<E> {
         let (log, id) = (partition.log(), partition.id);
         let offsets = log.offsets();
         if self.phase.get() == Phase::New {
-            self.phase.set(Phase::Requested);
+            self.phase.set(if log.failure().is_some() { Phase::Polling } else { Phase::Requested });
             return Some(ToLeader::Subscribe(Subscribe {
                 session,
                 topic: id.topic.0,
@@ -149,6 +166,7 @@ impl<E: Env> Subscription<E> {
         let Some(partition) = self.partition() else { return };
         let log = partition.log();
         match message {
+            ToFollower::Accepted { .. } if self.phase.get() == Phase::Polling => {}
             ToFollower::Accepted { compacted_end, .. } => self.accept(shard, Offset(compacted_end)),
             ToFollower::Reply { .. } | ToFollower::Response { .. } => {
                 unreachable!("a reply has no session")
@@ -257,7 +275,7 @@ impl<E: Env> Subscription<E> {
         }
     }
 
-    /// Deletes the records that the leader has deleted, as far as they are committed here.
+    /// Deletes the records that the leader says to delete, as far as they are committed here.
     fn adopt_start(self: &Rc<Self>, shard: &Shard<E>, partition: &Rc<Partition<E>>) {
         let offsets = partition.log().offsets();
         let start = self.leader_start.get().min(offsets.high_watermark());

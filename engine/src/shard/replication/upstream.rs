@@ -169,7 +169,12 @@ impl<E: Env> Upstream<E> {
             let ended = self.unsubscribed.take().into_iter();
             let mut messages: Vec<_> =
                 ended.map(|session| ToLeader::Unsubscribe { session }).collect();
-            messages.extend(self.ready.take().iter().filter_map(|it| it.take_turn(shard)));
+            for subscription in self.ready.take() {
+                if let Some(message) = subscription.take_turn(shard) {
+                    messages.push(message);
+                    messages.extend(subscription.withdrawal(shard));
+                }
+            }
             if self.credit.get() >= if messages.is_empty() { REPLICATION_READ_BYTES } else { 1 } {
                 let bytes = u32::try_from(self.credit.take()).unwrap_or(u32::MAX);
                 messages.push(ToLeader::Credit { bytes });
