@@ -30,7 +30,7 @@ const MAP: &str = "listener.security.protocol.map";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 
-fn controller(node: &Node) -> SocketAddr {
+pub(crate) fn controller(node: &Node) -> SocketAddr {
     SocketAddr::new(node.address().ip(), node.address().port() - 1)
 }
 

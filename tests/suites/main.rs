@@ -102,5 +102,6 @@ mod transaction_tools;
 mod transactions;
 mod tune;
 mod virtual_brokers;
+mod waiting_scripts;
 mod without_io_uring;
 mod wrong_nodes;

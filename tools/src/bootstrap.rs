@@ -15,6 +15,7 @@ use crate::{
     failure::{Failure, Outcome},
     profiles::{ProfileChoice, SERVERS},
     quantity, settings,
+    startup::Startup,
 };
 
 /// The port that `--zookeeper HOST` is taken to mean: ours, and Kafka's.
@@ -37,6 +38,8 @@ pub struct Bootstrap {
     zookeeper: Option<String>,
     #[command(flatten)]
     profile: ProfileChoice,
+    #[command(flatten)]
+    startup: Startup,
 }
 
 /// The settings of an admin client, a producer or a consumer.
@@ -105,7 +108,17 @@ impl ClientSettings for ShareConfig {
 impl Bootstrap {
     /// The cluster that other flags name. The default profile does not apply.
     pub fn explicit(servers: Option<String>, profile: Option<String>) -> Self {
-        Self { bootstrap_server: servers, zookeeper: None, profile: ProfileChoice::only(profile) }
+        Self {
+            bootstrap_server: servers,
+            zookeeper: None,
+            profile: ProfileChoice::only(profile),
+            startup: Startup::default(),
+        }
+    }
+
+    /// Whether the command waits for a cluster that is starting.
+    pub fn startup(&self) -> Startup {
+        self.startup
     }
 
     /// Fills in `config`, and returns its TLS and SASL part. The sources are, weakest first: the
@@ -189,11 +202,18 @@ impl Administration {
         Ok((config, security))
     }
 
-    /// As [`Administration::config`], for `servers` that another flag has named.
+    /// As [`Administration::config`], for `servers` that another flag has named. A script waits
+    /// here until one of them responds.
     pub fn config_at(&self, servers: &str) -> Outcome<(ClientConfig, ClientSecurity)> {
         let mut redirected = self.clone();
         redirected.bootstrap.bootstrap_server = Some(servers.to_owned());
-        redirected.config()
+        let (config, security) = redirected.config()?;
+        self.bootstrap.startup.wait_for_server(
+            config.default_api_timeout_ms,
+            &config,
+            &security,
+        )?;
+        Ok((config, security))
     }
 
     /// The value of `--timeout-ms`.
@@ -211,7 +231,8 @@ impl Administration {
     /// An admin client, connected, that says on standard error what keeps it waiting.
     pub fn connect(&self) -> Outcome<Admin> {
         let (config, security) = self.config()?;
-        let mut admin = Admin::connect_secured(config, &security)?;
+        let connect = || Admin::connect_secured(config.clone(), &security);
+        let mut admin = self.bootstrap.startup.connect(config.default_api_timeout_ms, connect)?;
         admin.on_long_retry(report_retry);
         Ok(admin)
     }

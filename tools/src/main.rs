@@ -34,6 +34,7 @@ mod serve;
 mod settings;
 mod shims;
 mod signal;
+mod startup;
 mod storage;
 mod systemd;
 mod table;
@@ -170,6 +171,7 @@ fn main() -> ExitCode {
 fn run() -> ExitCode {
     let typed: Vec<_> = std::env::args_os().collect();
     let (is_script, definition) = (shims::is_script(&typed), Millrace::definition());
+    let waits = shims::waits_for_startup(&typed);
     let mut arguments = match shims::translated(typed) {
         Ok(Some(arguments)) => arguments,
         Ok(None) => return ExitCode::SUCCESS,
@@ -178,6 +180,9 @@ fn run() -> ExitCode {
     // A script that was written for Kafka must reach the same cluster as it does there.
     if is_script && command_line::takes(&definition, &arguments, "no_profile") {
         arguments.push("--no-profile".into());
+    }
+    if waits && command_line::takes(&definition, &arguments, "wait_for_startup") {
+        arguments.push("--wait-for-startup".into());
     }
     let matches = command_line::parse(definition, &arguments);
     match matches.and_then(|matches| Millrace::from_arg_matches(&matches)) {

@@ -231,6 +231,16 @@ impl Load {
         }
     }
 
+    /// Checks the flags, and returns the settings with which the load connects.
+    ///
+    /// # Errors
+    /// `Invalid`, with the flag or setting to change.
+    pub fn connection(&self, options: &PerfOptions) -> Result<(ProducerConfig, ClientSecurity)> {
+        self.validate()?;
+        options.validate(self)?;
+        Ok((self.producer_config()?.0, self.producer_security()?))
+    }
+
     fn validate(&self) -> Result<()> {
         let longest_s = self.warmup.max(self.duration.unwrap_or(0));
         first_broken(&[

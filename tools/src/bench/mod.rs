@@ -23,6 +23,7 @@ use crate::{
     failure::{Failure, Outcome},
     output::Output,
     settings,
+    startup::Startup,
 };
 
 /// Exit code of a run whose figures do not count.
@@ -66,6 +67,8 @@ pub struct Single {
     load: Load,
     #[command(flatten)]
     options: PerfOptions,
+    #[command(flatten)]
+    startup: Startup,
     /// Client properties file; --producer-property, --consumer-property and --bootstrap-server
     /// override it
     #[arg(long, value_name = "FILE")]
@@ -136,6 +139,11 @@ impl Single {
         self.options.is_as_kafka = self.as_kafka;
         for line in self.load.notices() {
             millrace_engine::notice!("millrace: {}", millrace_engine::text::escape_controls(&line));
+        }
+        if self.startup.waits() {
+            let (config, security) = self.load.connection(&self.options)?;
+            let limit_ms = self.load.wait_ms.unwrap_or(config.max_block_ms);
+            self.startup.wait_for_server(limit_ms, &config.client, &security)?;
         }
         let report = self.load.run_with(self.options, progress)?;
         let text =

@@ -7,7 +7,7 @@ use millrace_bench::round_trip::RoundTrips;
 use millrace_net::client::config::{ConsumerConfig, ProducerConfig};
 
 use super::print_progress;
-use crate::{bootstrap, failure::Outcome, settings};
+use crate::{bootstrap, failure::Outcome, settings, startup::Startup};
 
 /// Send one record at a time and wait until it is read, like kafka-e2e-latency
 #[derive(Debug, Args)]
@@ -23,6 +23,8 @@ pub struct RoundTrip {
     command_config: Option<PathBuf>,
     #[command(flatten)]
     trips: RoundTrips,
+    #[command(flatten)]
+    startup: Startup,
 }
 
 impl RoundTrip {
@@ -39,6 +41,8 @@ impl RoundTrip {
             set("bootstrap.servers", &servers)?;
         }
         security.check_protocol()?;
-        Ok(self.trips.run((producer, consumer), &security.build()?, print_progress)?)
+        let (client, security) = (&producer.client, security.build()?);
+        self.startup.wait_for_server(client.default_api_timeout_ms, client, &security)?;
+        Ok(self.trips.run((producer, consumer), &security, print_progress)?)
     }
 }

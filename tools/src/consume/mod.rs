@@ -2,6 +2,7 @@
 //! them. With a group its members share the topic, and what was printed is committed; without one,
 //! partitions are read from offsets.
 
+mod awaited;
 mod commits;
 mod deserializer;
 mod fields;
@@ -13,7 +14,10 @@ mod start;
 
 use std::{
     path::PathBuf,
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -22,6 +26,7 @@ use fields::Fields;
 use format::Format;
 use included::Included;
 use millrace_net::client::{
+    cluster::TopicInfo,
     config::{ConsumerConfig, OffsetReset},
     consumer::{Consumer, RecordView},
     error::{ClientError, Kind},
@@ -102,31 +107,38 @@ impl Consume {
         if self.sharing.share {
             return share::run(&self, &format);
         }
-        let (config, security) = self.config()?;
-        let start = self.start(config.auto_offset_reset);
+        let (mut config, security) = self.config()?;
+        let mut start = self.start(config.auto_offset_reset);
         let has_group = config.group.group_id.is_some();
         if has_group && self.offset.is_some() && self.partition.is_empty() {
             return Err(Failure::line("--offset with --group also needs --partition"));
         }
+        let mut stop = self.bootstrap.startup().waits().then(stop_flag).transpose()?;
+        let (client, may_create) = ((&config.client, &security), config.allow_auto_create_topics);
+        let Some(awaited) = awaited::wait(&self, client, may_create, stop.as_deref())? else {
+            return Ok(());
+        };
+        if awaited.is_new && start == Start::Latest {
+            start = Start::Earliest;
+            if config.auto_offset_reset == OffsetReset::Latest {
+                config.auto_offset_reset = OffsetReset::Earliest;
+            }
+        }
         let lookup_limit = Duration::from_millis(config.client.default_api_timeout_ms);
         let mut consumer = Consumer::connect_secured(config, &security)?;
         consumer.on_long_retry(report_retry);
-        let included = self.begin(&mut consumer, has_group, start)?;
+        let included = self.begin(&mut consumer, awaited.topic, has_group, start)?;
         // Before the idle time starts to count.
         consumer.update_positions()?;
         let idle_limit = self.timeout_ms.flatten().map(Duration::from_millis);
         let mut progress =
             Progress::new(self.max_messages.flatten(), self.exit_at_end, idle_limit, lookup_limit);
         // Without a group and a count there is nothing left to do where a signal ends the process.
-        let stop = (has_group || self.count).then(signal::flag).transpose();
-        let stop = stop
-            .map_err(|error| Failure::line(format!("cannot install signal handlers: {error}")))?;
-        let copied = self.copy(&mut consumer, included, &format, &mut progress, stop.as_deref());
-        if self.count {
-            // In the words of Kafka's tool, which scripts look for.
-            let count = progress.count();
-            millrace_engine::notice!("Processed a total of {count} messages");
+        if stop.is_none() && (has_group || self.count) {
+            stop = Some(stop_flag()?);
         }
+        let copied = self.copy(&mut consumer, included, &format, &mut progress, stop.as_deref());
+        self.report_count(progress.count());
         match copied? {
             None if has_group => Ok(consumer.close()?),
             None => Ok(()),
@@ -134,10 +146,18 @@ impl Consume {
         }
     }
 
+    fn report_count(&self, count: u64) {
+        if self.count {
+            // In the words of Kafka's tool, which scripts look for.
+            millrace_engine::notice!("Processed a total of {count} messages");
+        }
+    }
+
     /// Tells the consumer what to read; returns what has to be followed from then on.
     fn begin(
         &self,
         consumer: &mut Consumer,
+        known: Option<TopicInfo>,
         has_group: bool,
         start: Start,
     ) -> Outcome<Option<Included>> {
@@ -154,7 +174,11 @@ impl Consume {
             return Ok(Some(included));
         }
         let topic = self.topic.as_deref().expect("required without --include");
-        let partitions = self.partitions(consumer, topic)?;
+        let info = match known {
+            None => consumer.metadata(Some(&[topic]))?.topics.remove(topic),
+            known => known,
+        };
+        let partitions = self.partitions(topic, info.as_ref())?;
         if has_group && self.partition.is_empty() {
             consumer.subscribe(&[topic])?;
         } else {
@@ -268,9 +292,8 @@ impl Consume {
         Ok((config, security))
     }
 
-    fn partitions(&self, consumer: &mut Consumer, name: &str) -> Outcome<Vec<i32>> {
-        let cluster = consumer.metadata(Some(&[name]))?;
-        let Some(topic) = cluster.topics.get(name) else {
+    fn partitions(&self, name: &str, topic: Option<&TopicInfo>) -> Outcome<Vec<i32>> {
+        let Some(topic) = topic else {
             return Err(Failure::line(format!("topic {name} does not exist")));
         };
         topic.failure().map_or(Ok(()), Err)?;
@@ -287,6 +310,11 @@ impl Consume {
         }
         Ok(topic.partitions.iter().map(|it| it.partition).collect())
     }
+}
+
+fn stop_flag() -> Outcome<Arc<AtomicBool>> {
+    signal::flag()
+        .map_err(|error| Failure::line(format!("cannot install signal handlers: {error}")))
 }
 
 /// The end of a consumer that can read no more for `error`: what was printed is committed.

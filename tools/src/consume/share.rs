@@ -5,7 +5,7 @@
 
 use std::{
     collections::BTreeSet,
-    sync::atomic::Ordering,
+    sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
 };
 
@@ -16,13 +16,12 @@ use millrace_net::client::{
     share::{Acknowledgement, ShareConfig, ShareConsumer},
 };
 
-use super::{Consume, POLL_MS, format::Format};
+use super::{Consume, POLL_MS, awaited, format::Format, stop_flag};
 use crate::{
     bootstrap::{DEFAULT_SERVERS, report_retry},
     failure::{Failure, Outcome},
     output::Output,
     places::partitions,
-    signal,
 };
 
 /// That of Kafka's tool.
@@ -60,15 +59,14 @@ pub struct Sharing {
 
 /// Runs the command.
 pub fn run(command: &Consume, format: &Format) -> Outcome {
-    let (mut consumer, fetch_records) = connect(command)?;
+    let stop = stop_flag()?;
+    let Some((mut consumer, fetch_records)) = connect(command, &stop)? else { return Ok(()) };
     if command.sharing.release {
         notice!(
             "millrace: each record uses one delivery attempt; Kafka and Millrace before 0.4.0 \
              discard a record after its last one"
         );
     }
-    let stop = signal::flag()
-        .map_err(|error| Failure::line(format!("cannot install signal handlers: {error}")))?;
     let wanted = command.max_messages.flatten().unwrap_or(u64::MAX);
     let idle_limit = command.timeout_ms.flatten().map_or(Duration::MAX, Duration::from_millis);
     let (mut left, mut last_record, mut outcome) = (wanted, Instant::now(), Ok(()));
@@ -94,15 +92,13 @@ pub fn run(command: &Consume, format: &Format) -> Outcome {
         }
     }
     // Closing releases the held records.
-    if command.count {
-        notice!("Processed a total of {} messages", wanted - left);
-    }
+    command.report_count(wanted - left);
     consumer.close()?;
     outcome
 }
 
-/// Returns the consumer and its `max.poll.records`.
-fn connect(command: &Consume) -> Outcome<(ShareConsumer, i32)> {
+/// Returns the consumer and its `max.poll.records`, or `None` if an awaited topic did not appear.
+fn connect(command: &Consume, stop: &AtomicBool) -> Outcome<Option<(ShareConsumer, i32)>> {
     if command.from_beginning {
         return Err(Failure::line(
             "a share group has one start for all members; instead of --from-beginning, set \
@@ -119,13 +115,19 @@ fn connect(command: &Consume) -> Outcome<(ShareConsumer, i32)> {
     let security = command.bootstrap.configure(&mut config, file, properties)?;
     command.group.iter().try_for_each(|it| config.set("group.id", it))?;
     command.isolation_level.iter().try_for_each(|it| config.set("isolation.level", it))?;
-    // A group would wait for a misspelled topic for ever.
-    let mut admin = Admin::connect_secured(config.client.clone(), &security)?;
-    partitions(&mut admin, command.topic.as_slice())?;
+    let Some(awaited) = awaited::wait(command, (&config.client, &security), false, Some(stop))?
+    else {
+        return Ok(None);
+    };
+    if awaited.topic.is_none() {
+        // A group would wait for a misspelled topic for ever.
+        let mut admin = Admin::connect_secured(config.client.clone(), &security)?;
+        partitions(&mut admin, command.topic.as_slice())?;
+    }
     let (topic, fetch_records) = (command.topic.as_deref(), config.max_poll_records);
     let mut consumer = ShareConsumer::connect_secured(config, topic.as_slice(), &security)?;
     consumer.on_long_retry(report_retry);
-    Ok((consumer, fetch_records))
+    Ok(Some((consumer, fetch_records)))
 }
 
 impl Sharing {

@@ -102,7 +102,8 @@ impl Produce {
         let layout = self.layout()?;
         let headers = self.headers()?;
         let (config, security) = self.config()?;
-        let producer = Producer::connect_secured(config.clone(), &security)?;
+        let connect = || Producer::connect_secured(config.clone(), &security);
+        let producer = self.bootstrap.startup().connect(config.max_block_ms, connect)?;
         let explain = |error| with_quorum_state(error, &config.client, &security);
         let tally = Tally::start();
         let sent = self.send_lines(&producer, &layout, &headers, &tally, &explain);

@@ -329,6 +329,8 @@ const METADATA_QUORUM: Tool = Tool {
 const BROKER_API_VERSIONS: Tool = Tool {
     name: "kafka-broker-api-versions",
     command: &["cluster", "api-versions"],
+    // Kafka's tool tries each address once, and health checks rely on that.
+    waits: false,
     flags: &[CLIENT],
     ..PLAIN
 };

@@ -46,6 +46,11 @@ pub fn is_script(arguments: &[OsString]) -> bool {
     tool_of(arguments).is_some()
 }
 
+/// Whether a command line runs one of Kafka's tools that retries its first connection.
+pub fn waits_for_startup(arguments: &[OsString]) -> bool {
+    tool_of(arguments).is_some_and(|tool| tool.waits)
+}
+
 /// The command line for our own commands to read: `arguments` as they are or, where the first of
 /// them is the name of a tool of Kafka's, what they mean. `None` where they asked about the tool,
 /// which is answered then.

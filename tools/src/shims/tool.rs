@@ -13,13 +13,22 @@ pub struct Tool {
     pub flags: &'static [&'static [Flag]],
     /// Our own flags that it gets unless the command line has them.
     pub adds: &'static [&'static str],
+    /// Whether it waits for a broker that is still starting.
+    pub waits: bool,
     /// Looks over our flags where one may depend on another; an error says what is wrong.
     pub review: fn(Vec<String>) -> Result<Vec<String>, String>,
 }
 
 /// A tool that has nothing, for others to differ from.
-pub const PLAIN: Tool =
-    Tool { name: "", command: &[], words: Words::None, flags: &[], adds: &[], review: Ok };
+pub const PLAIN: Tool = Tool {
+    name: "",
+    command: &[],
+    words: Words::None,
+    flags: &[],
+    adds: &[],
+    waits: true,
+    review: Ok,
+};
 
 /// What arguments without dashes are.
 #[derive(Debug)]
