@@ -33,6 +33,8 @@ impl Group {
     pub(super) fn forget_expression(&mut self, expression: &str, records: &mut Vec<super::Record>) {
         if !expression.is_empty() && !self.tally.has_expression(expression) {
             self.matches.remove(expression);
+            // As in Kafka, the pause between searches ends with the last resolved expression.
+            self.searched_at_ms.take_if(|_| self.matches.is_empty());
             self.write(records, &Part::Expression(expression.to_owned(), None));
         }
     }

@@ -237,6 +237,34 @@ fn a_regular_expression_stands_for_whole_names() {
 }
 
 #[test]
+fn a_group_without_a_resolved_expression_resolves_the_next_one_at_once() {
+    let matching = |text: &str| HeartbeatRequest {
+        topics: None,
+        expression: Some(text.to_owned()),
+        ..joining("a")
+    };
+    for (is_resolved, leaves) in [(true, true), (true, false), (false, true), (false, false)] {
+        let mut rig = Rig::with_t();
+        rig.told(matching("other.*"));
+        if is_resolved {
+            rig.work_off();
+        }
+        if leaves {
+            rig.told(alive("a", -1));
+        }
+        for _ in 0..2 {
+            rig.told(matching("t.*"));
+            rig.work_off();
+        }
+        let (_, assignment) = rig.told(matching("t.*"));
+        assert!(
+            assignment.is_some_and(|it| it.contains_key(&id_of("t"))),
+            "{is_resolved} {leaves}"
+        );
+    }
+}
+
+#[test]
 fn members_choose_among_the_assignors_that_are_allowed() {
     let mut rig = Rig::with_t();
     let asks = |name: &str| HeartbeatRequest { assignor: Some(name.to_owned()), ..joining("a") };
