@@ -5,10 +5,18 @@ use std::{
     net::SocketAddr,
 };
 
-use millrace_net::wire::ErrorCode;
+use millrace_net::wire::{
+    ErrorCode,
+    typed::{
+        consumer_group_describe::ConsumerGroupDescribeRequest,
+        share_group_describe::ShareGroupDescribeRequest,
+        streams_group_describe::StreamsGroupDescribeRequest,
+    },
+};
 use millrace_tests::{
+    broker::{Broker, Options},
     cluster::{Cluster, eventually},
-    cluster_admin::{partitions_at, quorum_at},
+    cluster_admin::{ask, partitions_at, quorum_at},
     command::run,
     random::Random,
     wire::{self, Connection},
@@ -68,6 +76,28 @@ fn every_node_answers_admin_requests_and_describes_the_quorum() {
     let follower = 6 - before.leader - after.leader;
     cluster.node(follower).kill();
     cluster.agree("a minority names no leader", quorum_at, |it| it.leader == -1);
+}
+
+#[test]
+fn a_missing_group_is_told_from_one_of_another_type() {
+    let broker = Broker::start(Options::default().with("offsets.topic.num.partitions", "1"));
+    let at = broker.address();
+    tool(at, "topics create t");
+    tool(at, "groups reset-offsets classic --topic t --to-latest --execute");
+    macro_rules! check {
+        ($request:ident, $version:literal, $kind:literal) => {
+            let mut request = $request::default();
+            request.group_ids = vec!["".into(), "missing".into(), "classic".into()];
+            let groups = ask(at, $version, &request, |it| it.groups);
+            let messages: Vec<_> =
+                groups[1..].iter().map(|it| it.error_message.as_deref()).collect();
+            let other = concat!("Group classic is not a ", $kind, " group.");
+            assert_eq!(messages, [Some("Group missing not found."), Some(other)]);
+        };
+    }
+    check!(ConsumerGroupDescribeRequest, 1, "consumer");
+    check!(ShareGroupDescribeRequest, 1, "share");
+    check!(StreamsGroupDescribeRequest, 0, "streams");
 }
 
 /// A peer frame with a correct checksum.

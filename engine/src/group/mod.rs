@@ -39,7 +39,7 @@ pub use self::{
     actions::{Actions, Rebalance},
     coordinator::Coordinator,
     memory::Memory,
-    request::{GroupRequest, ListGroups},
+    request::{GroupExists, GroupRequest, ListGroups},
     state::State,
     topics::{GroupTimes, KnownTopic, Topics},
     work::{

@@ -50,3 +50,24 @@ impl GroupRequest for ListGroups {
         Ok(coordinator.listings())
     }
 }
+
+/// Asks whether a group of any type has this ID.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct GroupExists {
+    /// The group's ID.
+    pub group: String,
+}
+
+impl GroupRequest for GroupExists {
+    type Response = bool;
+
+    fn serve(
+        self,
+        coordinator: &mut Coordinator,
+        _: Now,
+        _: &mut Actions,
+    ) -> Result<bool, Refusal> {
+        Ok(coordinator.group(&self.group).is_some())
+    }
+}

@@ -12,7 +12,7 @@ use millrace_engine::{
     meta::{Feature, Image},
 };
 
-use super::{Broker, admin::once, ask, code_of_group_refusal, gather::gather, text};
+use super::{Broker, admin::once, ask, code_of_group_refusal, gather::gather, not_found, text};
 use crate::{
     handler::shared::{Guard, Peer, ResourceType, call, filled},
     wire::{
@@ -124,14 +124,17 @@ pub(in crate::handler) async fn consumer_group_heartbeat(
     match ask(broker, Call::Beat(Box::new(beat))).await {
         Ok(GroupResponse::Beaten(beaten)) => accepted(*beaten),
         Ok(_) => refused(ErrorCode::UnknownServerError, ""),
-        Err(refusal) => refused(code_of_group_refusal(&refusal), &reason(&group, &refusal)),
+        Err(Refusal::NoSuchGroup) => refused(
+            ErrorCode::GroupIdNotFound,
+            &not_found::message(broker, "consumer", &group).await,
+        ),
+        Err(refusal) => refused(code_of_group_refusal(&refusal), &reason(&refusal)),
     }
 }
 
 /// What a person is told of a refusal that the name of its code does not explain.
-fn reason(group: &str, refusal: &Refusal) -> String {
+fn reason(refusal: &Refusal) -> String {
     match refusal {
-        Refusal::NoSuchGroup => format!("Group {group} is not a consumer group."),
         Refusal::FencedEpoch => {
             "The member epoch does not match the epoch at the group coordinator. The member \
                  must abandon all its partitions and rejoin."
@@ -198,7 +201,10 @@ pub(in crate::handler) async fn consumer_group_describe(
             guard.operations(ResourceType::Group.named(&group.group_id), is_asked);
         group
     });
-    filled!(ConsumerGroupDescribeResponse { groups: with_operations.collect() })
+    let mut described: Vec<_> = with_operations.collect();
+    let errors = described.iter_mut().map(|it| (it.error_code, &mut it.error_message));
+    not_found::explain(broker, "consumer", &groups, errors).await;
+    filled!(ConsumerGroupDescribeResponse { groups: described })
 }
 
 /// One group; without an outcome there was no room for it.
@@ -211,7 +217,7 @@ fn describe_one(image: &Image, group: &str, outcome: Option<Outcome>) -> Describ
         Ok(GroupResponse::ConsumersDescribed(described)) => *described,
         Ok(_) => return undescribed(group, ErrorCode::UnknownServerError, ""),
         Err(refusal) => {
-            let text = reason(group, &refusal);
+            let text = reason(&refusal);
             return undescribed(group, code_of_group_refusal(&refusal), &text);
         }
     };

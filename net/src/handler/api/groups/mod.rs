@@ -9,6 +9,7 @@ mod consumer;
 mod gather;
 mod join;
 mod members;
+mod not_found;
 mod offset_commit;
 mod offset_fetch;
 mod share;

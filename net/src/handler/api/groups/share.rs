@@ -17,7 +17,7 @@ use super::{
     admin::once,
     code_of_group_refusal,
     gather::{TOPIC_NAME_BYTES, Weighed, gather},
-    text,
+    not_found, text,
 };
 use crate::{
     handler::shared::{
@@ -60,7 +60,7 @@ pub(super) async fn ask_share<R: GroupRequest>(
 
 pub(super) fn failed(refusal: &Refusal) -> Failed {
     let text = match refusal {
-        Refusal::NoSuchGroup => "The group does not exist, or is not a share group.",
+        Refusal::NoSuchGroup => "The group was not found, or is not a share group.",
         Refusal::UnknownMember => "The group has no member with this ID.",
         Refusal::FencedEpoch => "The member epoch is out of date. The member must rejoin.",
         Refusal::GroupIsFull => "The share group has reached group.share.max.size.",
@@ -175,7 +175,10 @@ pub(in crate::handler) async fn share_group_describe(
             filled!(DescribedGroup { group_id: id.into(), error_code: code, error_message: text })
         }
     });
-    filled!(ShareGroupDescribeResponse { groups: groups.collect() })
+    let mut described: Vec<_> = groups.collect();
+    let errors = described.iter_mut().map(|it| (it.error_code, &mut it.error_message));
+    not_found::explain(broker, "share", &ids, errors).await;
+    filled!(ShareGroupDescribeResponse { groups: described })
 }
 
 /// Deleted topics are left out of the assignment.

@@ -13,6 +13,7 @@ use crate::{
         api::groups::{
             admin::once,
             gather::{Weighed, gather},
+            not_found,
         },
         shared::{Broker, Guard, Peer, ResourceType, errors::code_of_group_refusal, filled},
     },
@@ -48,9 +49,6 @@ pub(in crate::handler) async fn describe(
     let groups = ids.iter().zip(outcomes).map(|(&id, outcome)| {
         let mut group = match outcome {
             Some(Ok(described)) => group(described),
-            Some(Err(Refusal::NoSuchGroup)) => {
-                failed(ErrorCode::GroupIdNotFound, Some("There is no streams group with this ID."))
-            }
             Some(Err(refusal)) => failed(code_of_group_refusal(&refusal), None),
             None => failed(
                 ErrorCode::InvalidRequest,
@@ -62,7 +60,10 @@ pub(in crate::handler) async fn describe(
         group.group_id = id.into();
         group
     });
-    filled!(StreamsGroupDescribeResponse { groups: groups.collect() })
+    let mut described: Vec<_> = groups.collect();
+    let errors = described.iter_mut().map(|it| (it.error_code, &mut it.error_message));
+    not_found::explain(broker, "streams", &ids, errors).await;
+    filled!(StreamsGroupDescribeResponse { groups: described })
 }
 
 fn failed(error: ErrorCode, message: Option<&str>) -> DescribedGroup {

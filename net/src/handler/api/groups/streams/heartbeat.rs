@@ -82,8 +82,8 @@ fn message(text: &str) -> StrBytes {
 fn reason(refusal: &Refusal) -> Option<&'static str> {
     Some(match refusal {
         Refusal::NoSuchGroup => {
-            "The group is not a streams group. A group can change its protocol only after all its \
-             members have left."
+            "The group was not found, or is not a streams group. A group can change its protocol \
+             only after all its members have left."
         }
         Refusal::UnknownMember => "The member is not in the group, and must rejoin.",
         Refusal::FencedEpoch => {
