@@ -100,6 +100,25 @@ fn a_missing_group_is_told_from_one_of_another_type() {
     check!(StreamsGroupDescribeRequest, 0, "streams");
 }
 
+#[test]
+fn no_position_in_the_quorum_is_beyond_the_leaders_log_end() {
+    let mut cluster = Cluster::start_steady(&[]);
+    let brokers = cluster.brokers();
+    for round in 0..10 {
+        tool(
+            brokers[0],
+            &format!("configs alter --client c{round} --add-config producer_byte_rate=1"),
+        );
+        for broker in &brokers {
+            let quorum =
+                eventually("a leader", || Some(quorum_at(*broker)).filter(|it| it.leader > 0));
+            let leader = quorum.voters.iter().position(|it| *it == quorum.leader).expect("a voter");
+            let highest = quorum.log_ends.iter().chain([&quorum.high_watermark]).max();
+            assert_eq!(highest, Some(&quorum.log_ends[leader]), "{quorum:?}");
+        }
+    }
+}
+
 /// A peer frame with a correct checksum.
 fn peer_frame(version: u32, header: &[u8]) -> Vec<u8> {
     let length = u32::try_from(header.len()).expect("a short header");

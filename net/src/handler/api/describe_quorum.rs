@@ -109,6 +109,7 @@ pub(in crate::handler) fn of_cluster(
         current_voters: members(true).map(state).collect(),
         observers: members(false).map(state).collect(),
     });
+    bound_by_leader(&mut partition);
     if status.leader.is_none() {
         partition.error_code = ErrorCode::NotLeaderOrFollower.code();
         if version >= NODES_SINCE {
@@ -125,6 +126,19 @@ pub(in crate::handler) fn of_cluster(
     let topic =
         filled!(TopicData { topic_name: CLUSTER_METADATA.into(), partitions: vec![partition] });
     filled!(DescribeQuorumResponse { topics: vec![topic], nodes: nodes.collect() })
+}
+
+/// The positions come from heartbeats of different ages. The leader has every committed record, and
+/// no lag is negative. Without a leader they stay as they are, because recovery compares them.
+fn bound_by_leader(quorum: &mut PartitionData) {
+    let mut members: Vec<_> =
+        quorum.current_voters.iter_mut().chain(&mut quorum.observers).collect();
+    let Some(leader) = members.iter_mut().find(|it| it.replica_id == quorum.leader_id) else {
+        return;
+    };
+    let end = leader.log_end_offset.max(quorum.high_watermark);
+    (leader.log_end_offset, leader.last_caught_up_timestamp) = (end, leader.last_fetch_timestamp);
+    members.iter_mut().for_each(|it| it.log_end_offset = it.log_end_offset.min(end));
 }
 
 /// The parts of `HOST:PORT`, without the brackets of an IPv6 address.
