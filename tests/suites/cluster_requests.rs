@@ -6,7 +6,8 @@ use std::{
 };
 
 use millrace_net::wire::{
-    ErrorCode,
+    ErrorCode, Grouped, Item, Topic,
+    fetch::{FetchPartition, FetchRequest},
     typed::{
         consumer_group_describe::ConsumerGroupDescribeRequest,
         share_group_describe::ShareGroupDescribeRequest,
@@ -116,6 +117,33 @@ fn no_position_in_the_quorum_is_beyond_the_leaders_log_end() {
             let highest = quorum.log_ends.iter().chain([&quorum.high_watermark]).max();
             assert_eq!(highest, Some(&quorum.log_ends[leader]), "{quorum:?}");
         }
+    }
+}
+
+#[test]
+fn a_tool_can_compare_replicas_and_a_consumer_without_a_rack_is_sent_to_the_leader() {
+    let mut cluster = Cluster::start_steady(&[]);
+    cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+    cluster.append("t", &[("", "a"), ("", "b")]);
+    let leader = cluster.wait_for_isr("t", &[1, 2, 3]).leader;
+    let topic_id = cluster.admin().metadata(Some(&["t"])).expect("metadata").topics["t"].topic_id;
+    let topics = [Topic { topic_id, ..Topic::named("t", 1) }];
+    let partitions = [FetchPartition::new(0, 0, 1 << 20)];
+    let mut fetch = |node, version, replica_id| {
+        let topics = Grouped::Values { topics: &topics, partitions: &partitions };
+        let request = FetchRequest { replica_id, topics, ..FetchRequest::default() };
+        ask(cluster.node(node).address(), version, &request, |response| {
+            let Some(Item::Partition(it)) = response.topics.iter().nth(1) else { panic!("none") };
+            (it.error_code, it.high_watermark, it.records.to_vec())
+        })
+    };
+    for version in [4, 11, 17] {
+        let (expected, follower) = (fetch(leader, version, -2), leader % 3 + 1);
+        assert!(expected.1 == 2 && !expected.2.is_empty(), "{expected:?}");
+        eventually("the follower serves it", || {
+            (fetch(follower, version, -2) == expected).then_some(())
+        });
+        assert_eq!(fetch(follower, version, -1).0, ErrorCode::NotLeaderOrFollower);
     }
 }
 

@@ -37,6 +37,9 @@ pub(super) const TOPIC_IDS_SINCE: i16 = 13;
 /// From this version on a consumer names its rack, and may read from a follower (KIP-392).
 const FOLLOWERS_SINCE: i16 = 11;
 
+/// The replica ID of tools that read every replica, such as `kafka-replica-verification.sh`.
+const DEBUGGING_CONSUMER: i32 = -2;
+
 pub(super) const READ_COMMITTED: i8 = 1;
 
 /// What a response needs besides the watch. The tag of a partition is its place in the request, or
@@ -162,8 +165,10 @@ impl<'a> Checks<'a> {
     fn new(call: &'a Call<'a>, request: &'a FetchRequest<'a>, image: &'a Image) -> Self {
         // A follower serves a consumer with a rack whatever its own setting is: during a rolling
         // restart, a leader may have the setting first.
-        let allows_follower = call.header.version >= FOLLOWERS_SINCE && !request.rack_id.is_empty();
-        let redirects = allows_follower && call.broker.shard.serves_from_followers();
+        let has_rack = call.header.version >= FOLLOWERS_SINCE && !request.rack_id.is_empty();
+        // Another consumer is sent on to the leader, which has the high watermark sooner.
+        let allows_follower = has_rack || request.replica_id == DEBUGGING_CONSUMER;
+        let redirects = has_rack && call.broker.shard.serves_from_followers();
         let guard = Guard::new(image, call.peer, call.header.key);
         Self { call, request, image, guard, allows_follower, redirects }
     }
