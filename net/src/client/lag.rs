@@ -10,6 +10,7 @@ use super::{
     config::{ClientConfig, ConsumerConfig, OffsetReset},
     consumer::Consumer,
     error::Result,
+    links::Links,
     security::ClientSecurity,
 };
 
@@ -41,14 +42,18 @@ impl TimestampReader {
     /// # Errors
     /// As [`TimestampReader::connect`], and `Refused` if authentication fails.
     pub fn connect_secured(client: ClientConfig, security: &ClientSecurity) -> Result<Self> {
+        Self::connect_through(Links::secured(client, security))
+    }
+
+    pub(crate) fn connect_through(links: Links) -> Result<Self> {
         let mut config = ConsumerConfig::new("");
-        config.client = client;
+        config.client.clone_from(links.config());
         config.allow_auto_create_topics = false;
         // If its record was deleted, a group would continue with the first one that is left.
         config.auto_offset_reset = OffsetReset::Earliest;
         config.max_partition_fetch_bytes = FETCH_BYTES;
         config.fetch_max_wait_ms = WAIT_MS.into();
-        Consumer::connect_secured(config, security).map(|consumer| Self { consumer })
+        Consumer::connect_through(links, config).map(|consumer| Self { consumer })
     }
 
     /// The timestamp in ms of the first record at or after each of `offsets`. A partition whose

@@ -67,6 +67,7 @@ pub struct Links {
     cluster: Cluster,
     open: HashMap<i32, Link>,
     on_long_retry: Option<fn(&ClientError)>,
+    routes: HashMap<String, String>,
 }
 
 impl Links {
@@ -80,7 +81,23 @@ impl Links {
     #[must_use]
     pub fn secured(config: ClientConfig, security: &ClientSecurity) -> Self {
         let (cluster, open) = (Cluster::unknown(Instant::now()), HashMap::new());
-        Self { config, security: security.clone(), cluster, open, on_long_retry: None }
+        Self {
+            config,
+            security: security.clone(),
+            cluster,
+            open,
+            on_long_retry: None,
+            routes: HashMap::new(),
+        }
+    }
+
+    /// `routes` maps advertised addresses to those that this client connects to instead.
+    pub(crate) fn with_routes(self, routes: HashMap<String, String>) -> Self {
+        Self { routes, ..self }
+    }
+
+    pub(super) fn security(&self) -> &ClientSecurity {
+        &self.security
     }
 
     /// Links to a cluster of one broker, node 1, to which there is one.
@@ -107,7 +124,8 @@ impl Links {
 
     /// Opens a link with the same settings, which the caller owns.
     pub(super) fn open_link(&self, address: &str) -> Result<Link> {
-        Link::open_secured(address, &self.config, &self.security)
+        let target = self.routes.get(address).map_or(address, String::as_str);
+        Link::open_at(target, address, &self.config, &self.security)
     }
 
     /// Returns the cached cluster metadata.

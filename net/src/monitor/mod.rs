@@ -113,6 +113,7 @@ impl Monitor {
         offline: &OfflinePartitions,
         addresses: &[SocketAddr],
     ) -> io::Result<()> {
+        let shards = feeds.len();
         lock(&self.collector).attach(feeds);
         self.offline.get_or_init(|| offline.clone());
         let interval_ms = self.config.metrics.lag_interval_ms;
@@ -121,7 +122,7 @@ impl Monitor {
         }
         let index = self.config.inter_broker_index();
         let client = match self.security.own_client(index) {
-            Ok(it) => OwnClient::new(&self.config.listeners[index], addresses[index], it),
+            Ok(it) => OwnClient::new(&self.config, addresses[index], shards, it),
             Err(why) => {
                 millrace_engine::notice!("millrace: consumer lag is not measured: {why}");
                 self.console.set_unconnected(&why);

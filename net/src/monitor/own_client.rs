@@ -1,50 +1,76 @@
 //! How a node connects to its own cluster as a client, for consumer lag and for the console.
+//!
+//! It reaches itself at its bound address, because the advertised one may belong to a port mapping
+//! or a load balancer. Its certificate still only has to name the advertised host.
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 
-use millrace_engine::config::Listener;
+use millrace_engine::config::{BrokerConfig, address_text};
 
-use crate::client::{config::ClientConfig, security::ClientSecurity};
+use crate::client::{config::ClientConfig, links::Links, security::ClientSecurity};
 
-/// An address and the node's own login there.
+/// The node's inter-broker listener, and its own login there.
 #[derive(Clone)]
 pub(super) struct OwnClient {
-    bootstrap: String,
+    advertised_host: String,
+    advertised_port: u16,
+    bound: SocketAddr,
+    /// Per-core listeners have this many consecutive ports.
+    ports: usize,
+    has_authorizer: bool,
     security: ClientSecurity,
 }
 
 impl OwnClient {
-    /// A client of `listener`, which is bound to `address`.
-    pub(super) fn new(listener: &Listener, address: SocketAddr, security: ClientSecurity) -> Self {
-        Self { bootstrap: bootstrap(listener, address), security }
+    /// A client of the inter-broker listener, whose first port is at `bound`.
+    pub(super) fn new(
+        config: &BrokerConfig,
+        bound: SocketAddr,
+        shards: usize,
+        security: ClientSecurity,
+    ) -> Self {
+        let listener = &config.listeners[config.inter_broker_index()];
+        let port = Some(listener.advertised_port).filter(|it| *it != 0);
+        Self {
+            advertised_host: listener.advertised_host.clone(),
+            advertised_port: port.unwrap_or(bound.port()),
+            bound,
+            ports: if config.listeners_per_core && listener.port != 0 { shards } else { 1 },
+            has_authorizer: config.security.authorizer.is_some(),
+            security,
+        }
     }
 
-    /// The settings of a client that gives up each call after `timeout_ms`.
-    pub(super) fn config(&self, client_id: &str, timeout_ms: u64) -> ClientConfig {
-        ClientConfig {
+    /// The connections of a client that gives up each call after `timeout_ms`. This may block.
+    pub(super) fn links(&self, client_id: &str, timeout_ms: u64) -> Links {
+        let (advertised, ip) = (|port| address_text(&self.advertised_host, port), self.local_ip());
+        let config = ClientConfig {
             client_id: client_id.to_owned(),
             request_timeout_ms: timeout_ms,
             connection_setup_timeout_ms: timeout_ms,
             default_api_timeout_ms: timeout_ms,
-            ..ClientConfig::new(&self.bootstrap)
-        }
+            ..ClientConfig::new(advertised(self.advertised_port))
+        };
+        let ports = (self.advertised_port..=u16::MAX).zip(self.bound.port()..=u16::MAX);
+        let route = |(outer, inner)| (advertised(outer), SocketAddr::new(ip, inner).to_string());
+        Links::secured(config, &self.security)
+            .with_routes(ports.take(self.ports).map(route).collect())
     }
 
-    pub(super) fn security(&self) -> &ClientSecurity {
-        &self.security
+    fn local_ip(&self) -> IpAddr {
+        let loopback = match self.bound.ip() {
+            ip if !ip.is_unspecified() => return ip,
+            IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+            IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+        };
+        // An ACL may allow the node's user only from the advertised host.
+        self.has_authorizer.then(|| self.advertised_ip()).flatten().unwrap_or(loopback)
     }
-}
 
-/// The address to connect to first. A certificate only has to name the advertised host.
-fn bootstrap(listener: &Listener, mut address: SocketAddr) -> String {
-    if listener.protocol.has_tls() {
-        let port = Some(listener.advertised_port).filter(|it| *it != 0).unwrap_or(address.port());
-        return format!("{}:{port}", listener.advertised_host);
+    /// The advertised host's address, if this machine has it.
+    fn advertised_ip(&self) -> Option<IpAddr> {
+        let mut resolved = (&*self.advertised_host, 0).to_socket_addrs().ok()?;
+        let is_served = |it: &SocketAddr| it.is_ipv4() || self.bound.is_ipv6();
+        resolved.find(|it| is_served(it) && UdpSocket::bind(it).is_ok()).map(|it| it.ip())
     }
-    match address {
-        _ if !address.ip().is_unspecified() => {}
-        SocketAddr::V4(_) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
-        SocketAddr::V6(_) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
-    }
-    address.to_string()
 }

@@ -9,6 +9,7 @@ mod console_records;
 mod console_search;
 mod console_users;
 mod mirror;
+mod port_mapping;
 mod prometheus;
 mod queues;
 mod record_cache;

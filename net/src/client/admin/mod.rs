@@ -109,7 +109,10 @@ impl Admin {
     /// # Errors
     /// As [`Admin::connect`], and `Refused` if authentication fails.
     pub fn connect_secured(config: ClientConfig, security: &ClientSecurity) -> Result<Self> {
-        let mut links = Links::secured(config, security);
+        Self::connect_through(Links::secured(config, security))
+    }
+
+    pub(crate) fn connect_through(mut links: Links) -> Result<Self> {
         let deadline = links.deadline();
         links.refresh(Some(&[]), false, deadline)?;
         Ok(Self { links })

@@ -87,12 +87,15 @@ impl Consumer {
     /// # Errors
     /// As [`Consumer::connect`], and `Refused` if authentication fails.
     pub fn connect_secured(config: ConsumerConfig, security: &ClientSecurity) -> Result<Self> {
-        let mut links = Links::secured(config.client.clone(), security);
+        Self::connect_through(Links::secured(config.client.clone(), security), config)
+    }
+
+    pub(super) fn connect_through(mut links: Links, config: ConsumerConfig) -> Result<Self> {
         let deadline = links.deadline();
         links.refresh(Some(&[]), false, deadline)?;
         let fetches = Fetches::new(config.client.retry_backoff_ms);
         let lookups = Lookups::new(config.client.retry_backoff_ms);
-        let group = Group::of(&config, security)?;
+        let group = Group::of(&config, links.security())?;
         Ok(Self {
             group,
             config,

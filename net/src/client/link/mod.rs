@@ -97,7 +97,17 @@ impl Link {
         config: &ClientConfig,
         security: &ClientSecurity,
     ) -> Result<Self> {
-        let stream = connect(address, Duration::from_millis(config.connection_setup_timeout_ms))?;
+        Self::open_at(address, address, config, security)
+    }
+
+    /// As [`Link::open_secured`], but connects to `target`. A certificate must name `address`.
+    pub(super) fn open_at(
+        target: &str,
+        address: &str,
+        config: &ClientConfig,
+        security: &ClientSecurity,
+    ) -> Result<Self> {
+        let stream = connect(target, Duration::from_millis(config.connection_setup_timeout_ms))?;
         Self::over(stream, address, config, security)
     }
 

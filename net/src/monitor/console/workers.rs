@@ -62,8 +62,8 @@ impl Connection {
         let open = match self.open.take() {
             Some(open) => open,
             None => {
-                let config = self.client.config("millrace-console", CONSOLE_CALL_TIMEOUT_MS);
-                (Admin::connect_secured(config, self.client.security())?, Instant::now())
+                let links = self.client.links("millrace-console", CONSOLE_CALL_TIMEOUT_MS);
+                (Admin::connect_through(links)?, Instant::now())
             }
         };
         Ok(&mut self.open.insert(open).0)

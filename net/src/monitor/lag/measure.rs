@@ -20,11 +20,10 @@ use super::super::{own_client::OwnClient, wall_ms};
 use crate::{
     client::{
         admin::{Admin, GroupKind, GroupListing, GroupProgress, OffsetSpec},
-        config::ClientConfig,
         error::Result,
         group::Partitions,
         lag::{ByPartition, TimestampReader},
-        security::ClientSecurity,
+        links::Links,
     },
     limits::{LAG_CALL_TIMEOUT_MS, LAG_EXTRA_LOOKUPS, LAG_PAUSE_PER_CALL, LAG_PAUSE_PER_OFFSET},
 };
@@ -64,8 +63,7 @@ type Position = (Arc<str>, i32, i64);
 type Timestamps = HashMap<Position, Option<i64>>;
 
 pub(super) struct Measurer {
-    client: ClientConfig,
-    security: ClientSecurity,
+    client: OwnClient,
     admin: Option<Admin>,
     reader: Option<TimestampReader>,
     /// Those of the last measurement, and of the one in progress.
@@ -80,8 +78,7 @@ pub(super) struct Measurer {
 impl Measurer {
     pub(super) fn new(client: &OwnClient) -> Self {
         Self {
-            client: client.config("millrace-lag", LAG_CALL_TIMEOUT_MS),
-            security: client.security().clone(),
+            client: client.clone(),
             admin: None,
             reader: None,
             earlier: Timestamps::new(),
@@ -100,10 +97,8 @@ impl Measurer {
         (self.extra_lookups, self.cost) = (LAG_EXTRA_LOOKUPS, Duration::ZERO);
         let goes_on = || !must_stop.load(Ordering::Acquire);
         // After a failure, the next measurement connects again.
-        let mut admin = self
-            .admin
-            .take()
-            .map_or_else(|| Admin::connect_secured(self.client.clone(), &self.security), Ok)?;
+        let mut admin =
+            self.admin.take().map_or_else(|| Admin::connect_through(links(&self.client)), Ok)?;
         let mut groups: Vec<(GroupLag, GroupProgress)> = Vec::new();
         for listing in admin.list_groups()? {
             if goes_on() && listing.group_id != MIRROR_GROUP && is_wanted(&listing.group_id) {
@@ -164,7 +159,7 @@ impl Measurer {
         if positions.is_empty() {
             return;
         }
-        let connect = || TimestampReader::connect_secured(self.client.clone(), &self.security).ok();
+        let connect = || TimestampReader::connect_through(links(&self.client)).ok();
         let Some(mut reader) = self.reader.take().or_else(connect) else { return };
         let offsets = positions.iter().map(|(topic, index, at)| ((topic.clone(), *index), *at));
         let Ok(found) = reader.read(offsets.collect_map(), FETCH_TIMEOUT) else { return };
@@ -175,6 +170,10 @@ impl Measurer {
             self.current.insert((*position).clone(), timestamp_ms);
         }
     }
+}
+
+fn links(client: &OwnClient) -> Links {
+    client.links("millrace-lag", LAG_CALL_TIMEOUT_MS)
 }
 
 /// A group without its lag, and its offsets. `None` if the broker refuses this group alone.

@@ -143,7 +143,7 @@ fn run(
                 if failures == FAILURES_BEFORE_WARNING {
                     millrace_engine::notice!(
                         "millrace: cannot measure consumer lag, so its metrics are stale: {error}; \
-                         this node must be able to reach the advertised address of every broker"
+                         this node must reach the advertised address of every other broker"
                     );
                 }
             }
