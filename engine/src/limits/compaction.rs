@@ -38,3 +38,6 @@ pub const CLEAN_BACKOFF_PIECE: Duration = Duration::from_secs(15);
 
 // Compaction writes with direct I/O.
 const _: () = assert!(CLEAN_BUFFER_BYTES.is_multiple_of(DIRECT_ALIGNMENT_BYTES));
+
+/// The longest time until a throttled transfer notices that its rate has changed.
+pub(crate) const RATE_CHECK_INTERVAL: Duration = Duration::from_millis(500);

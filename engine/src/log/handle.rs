@@ -238,6 +238,11 @@ impl<E: Env> Log<E> {
     /// after a lack of space [`Log::dirty_ratio`] returns `None` for some minutes. Otherwise the
     /// failure of the log.
     pub async fn compact(&self, limits: &CleanerLimits) -> Result<bool> {
+        self.compact_within(&|| *limits).await
+    }
+
+    /// As [`Log::compact`], and follows changes of the rate in `limits`.
+    pub(crate) async fn compact_within(&self, limits: &dyn Fn() -> CleanerLimits) -> Result<bool> {
         compaction::clean(&self.shared, limits).await
     }
 
@@ -395,6 +400,11 @@ impl<E: Env> Log<E> {
     #[must_use]
     pub fn segment_count(&self) -> usize {
         self.shared.state.borrow().segments.len()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn settings(&self) -> Settings {
+        Settings::clone(&self.shared.state.borrow().settings)
     }
 
     /// Obeys other settings from now on, also for what is written and not flushed yet; `flush.ms`

@@ -131,7 +131,10 @@ impl<E: Env> Drop for Running<'_, E> {
 }
 
 /// Cleans the log once, as [`dirty_ratio`] found it. Returns whether it came further.
-pub(super) async fn clean<E: Env>(shared: &Rc<Shared<E>>, limits: &CleanerLimits) -> Result<bool> {
+pub(super) async fn clean<E: Env>(
+    shared: &Rc<Shared<E>>,
+    limits: &dyn Fn() -> CleanerLimits,
+) -> Result<bool> {
     {
         let mut state = shared.state.borrow_mut();
         if state.status.is_corrupt() || !state.tasks.cleaner.try_start() {

@@ -37,12 +37,13 @@ const NAP: Duration = Duration::from_millis(100);
 /// Cleans the log once. Returns whether it came further.
 pub(super) async fn run<E: Env>(
     shared: &Rc<Shared<E>>,
-    limits: &CleanerLimits,
+    current_limits: &dyn Fn() -> CleanerLimits,
 ) -> Result<bool, Halt> {
+    let limits = &current_limits();
     let Some(_paths) = PathGuard::begin(shared) else { return Err(Halt::Over) };
     let throttler =
         Throttler::new(shared.volume.rate_limit(Traffic::Compaction), limits.bytes_per_second);
-    let mut pass = Pass { shared, throttler, unmarked: Unmarked::new() };
+    let mut pass = Pass { shared, current_limits, throttler, unmarked: Unmarked::new() };
     let range = plan::cleanable_range(&shared.state.borrow(), shared.volume.guarded_wall_ms());
     if range.dirty_bytes == 0 {
         return Ok(false);
@@ -89,6 +90,7 @@ async fn free<E: Env>(env: &E, cleaned: Cleaned) {
 
 struct Pass<'a, E: Env> {
     shared: &'a Rc<Shared<E>>,
+    current_limits: &'a dyn Fn() -> CleanerLimits,
     throttler: Throttler,
     unmarked: Unmarked,
 }
@@ -300,10 +302,13 @@ impl<E: Env> Pass<'_, E> {
     /// Waits until so many bytes more keep within the rate.
     async fn throttle(&mut self, bytes: usize) -> Result<(), Halt> {
         let env = &self.shared.env;
+        let rate = || (self.current_limits)().bytes_per_second;
+        self.throttler.set_rate(rate(), env.monotonic_ns());
         self.throttler.count(bytes, env.monotonic_ns());
         self.shared.check_may_compact()?;
         while let Some(pause) = self.throttler.wait(env.monotonic_ns()) {
             env.sleep(pause.min(NAP)).await;
+            self.throttler.set_rate(rate(), env.monotonic_ns());
             self.shared.check_may_compact()?;
         }
         env.yield_now().await;

@@ -12,17 +12,28 @@ pub(crate) struct Throttler {
     bytes_per_second: f64,
     /// When all that was counted may have been done.
     free_ns: u64,
+    /// The bytes that were counted last.
+    last_bytes: usize,
 }
 
 impl Throttler {
     /// A task's part in `limit`, which allows `bytes_per_second`, at least 1.
     pub(crate) fn new(limit: SharedRate, bytes_per_second: f64) -> Self {
-        Self { limit, bytes_per_second, free_ns: 0 }
+        Self { limit, bytes_per_second, free_ns: 0, last_bytes: 0 }
     }
 
     /// Counts bytes that were read or written. What was not used before is not made up for.
     pub(crate) fn count(&mut self, bytes: usize, now_ns: u64) {
         self.free_ns = self.limit.reserve(bytes, self.bytes_per_second, now_ns).end;
+        self.last_bytes = bytes;
+    }
+
+    /// Changes the rate. A wait that is in progress begins again at the new one.
+    pub(crate) fn set_rate(&mut self, bytes_per_second: f64, now_ns: u64) {
+        let before = std::mem::replace(&mut self.bytes_per_second, bytes_per_second);
+        if before.to_bits() != bytes_per_second.to_bits() && self.free_ns > now_ns {
+            self.count(self.last_bytes, now_ns);
+        }
     }
 
     /// How long to wait at `now_ns`, or `None` if the I/O so far is within the limit.

@@ -21,11 +21,8 @@ use std::{
 
 use crate::{
     error::{Error, Kind, Result},
-    io::{
-        Disk, Env,
-        rates::{SharedRate, Traffic},
-        sticky::StickyDisk,
-    },
+    io::{Disk, Env, race, rates::Traffic, sticky::StickyDisk},
+    limits::RATE_CHECK_INTERVAL,
     log::{
         format::{
             durable_end::{self, Checkpoint},
@@ -87,6 +84,7 @@ impl<E: Env> Transfer<E> {
     pub async fn begin(log: &Log<E>, volume: &Volume<E>, dir: PathBuf) -> Result<Self> {
         let log = log.shared.clone();
         log.state.borrow_mut().tasks.cleaner.hold();
+        let throttler = Throttler::new(log.volume.rate_limit(Traffic::Moves), f64::MAX);
         let transfer = Self {
             log,
             disk: volume.disk().clone(),
@@ -94,7 +92,7 @@ impl<E: Env> Transfer<E> {
             segments: RefCell::default(),
             cancelled: Cell::new(false),
             priority: Cell::new(Priority::Low),
-            throttler: RefCell::new(Throttler::new(SharedRate::default(), f64::MAX)),
+            throttler: RefCell::new(throttler),
         };
         let log = &transfer.log;
         log.changed
@@ -151,9 +149,22 @@ impl<E: Env> Transfer<E> {
     /// # Errors
     /// The disks', and `Retry` once the copy is not wanted any more.
     pub async fn follow(&self, bytes_per_second: f64) -> Result<()> {
-        *self.throttler.borrow_mut() =
-            Throttler::new(self.log.volume.rate_limit(Traffic::Moves), bytes_per_second);
-        self.copy_segments().await?;
+        self.follow_at(&|| bytes_per_second).await
+    }
+
+    /// As [`Transfer::follow`], at a rate that may change meanwhile.
+    pub(crate) async fn follow_at(&self, bytes_per_second: &dyn Fn() -> f64) -> Result<()> {
+        let env = &self.log.env;
+        let update =
+            || self.throttler.borrow_mut().set_rate(bytes_per_second(), env.monotonic_ns());
+        update();
+        let updates = async {
+            loop {
+                env.sleep(RATE_CHECK_INTERVAL).await;
+                update();
+            }
+        };
+        race(self.copy_segments(), updates).await.expect("the updates never end")?;
         self.priority.set(Priority::High);
         Ok(())
     }

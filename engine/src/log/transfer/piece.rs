@@ -12,7 +12,9 @@ use crate::{
         Disk, DiskFile, Env, OpenMode,
         buf::{Slice, TailBuf},
     },
-    limits::{CLEAN_MEMORY_PAUSE_MS, DIRECT_ALIGNMENT_BYTES, READ_CHUNK_BYTES},
+    limits::{
+        CLEAN_MEMORY_PAUSE_MS, DIRECT_ALIGNMENT_BYTES, RATE_CHECK_INTERVAL, READ_CHUNK_BYTES,
+    },
     log::{format::in_memory, state::PathGuard},
 };
 
@@ -64,7 +66,7 @@ impl<E: Env> Transfer<E> {
             write(&target, at, &bytes).await.map_err(failed(&to))?;
             at += bytes.len() as u64;
             reached(at);
-            self.pause(bytes.len(), began_ns).await;
+            self.pause(bytes.len(), began_ns).await?;
         }
         target.set_length(length).await.map_err(failed(&to))?;
         target.sync().await.map_err(failed(&to))?;
@@ -96,23 +98,24 @@ impl<E: Env> Transfer<E> {
         }
     }
 
-    /// Leaves the disks to others for a while behind a piece that was begun at `began_ns`.
-    async fn pause(&self, bytes: usize, began_ns: u64) {
-        let now_ns = self.log.env.monotonic_ns();
-        let mut pause = Duration::ZERO;
+    /// Leaves the disks to others for a while after a piece that was begun at `began_ns`. A new
+    /// rate or the end of the move interrupts a long pause.
+    async fn pause(&self, bytes: usize, began_ns: u64) -> Result<()> {
+        let (env, now_ns) = (&self.log.env, self.log.env.monotonic_ns());
         if self.priority.get() != Priority::Exclusive {
-            let mut throttler = self.throttler.borrow_mut();
-            throttler.count(bytes, now_ns);
-            pause = throttler.wait(now_ns).unwrap_or_default();
+            self.throttler.borrow_mut().count(bytes, now_ns);
         }
-        if self.priority.get() == Priority::Low {
-            pause = pause.max(Duration::from_nanos(now_ns - began_ns));
-        }
-        if pause.is_zero() {
-            self.log.env.yield_now().await;
+        if self.priority.get() == Priority::Low && now_ns > began_ns {
+            env.sleep(Duration::from_nanos(now_ns - began_ns)).await;
         } else {
-            self.log.env.sleep(pause).await;
+            env.yield_now().await;
         }
+        let left = || self.throttler.borrow().wait(env.monotonic_ns());
+        while let Some(pause) = left() {
+            env.sleep(pause.min(RATE_CHECK_INTERVAL)).await;
+            self.admit()?;
+        }
+        Ok(())
     }
 }
 

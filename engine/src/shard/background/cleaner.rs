@@ -27,7 +27,7 @@ impl<E: Env> Shard<E> {
     pub async fn run_cleaner(self, rules: impl Fn(&BrokerConfig) -> (Duration, CleanerLimits)) {
         let mut reported = BTreeSet::new();
         while !self.is_stopping() {
-            let (_, limits) = rules(self.image().config());
+            let limits = || rules(self.image().config()).1;
             if self.clean_due(&limits, &mut reported).await {
                 self.env().yield_now().await;
             } else if race(self.stopped(), self.back_off(&rules)).await.is_some() {
@@ -54,7 +54,7 @@ impl<E: Env> Shard<E> {
     /// Cleans each of the logs that are due once. Returns whether one came further by it.
     async fn clean_due(
         &self,
-        limits: &CleanerLimits,
+        limits: &dyn Fn() -> CleanerLimits,
         reported: &mut BTreeSet<TopicPartition>,
     ) -> bool {
         let mut further = false;
@@ -76,7 +76,7 @@ impl<E: Env> Shard<E> {
                 continue;
             }
             let began_ns = self.env().monotonic_ns();
-            let compacted = partition.log().compact(limits).await;
+            let compacted = partition.log().compact_within(limits).await;
             self.inner.context.count_activity(|it| {
                 it.compaction_ns += self.env().monotonic_ns() - began_ns;
                 it.compactions += u64::from(matches!(compacted, Ok(true)));

@@ -18,6 +18,7 @@ use crate::{
         buf::Pool,
         rates::{NodeRates, Traffic},
     },
+    limits::RATE_CHECK_INTERVAL,
     meta::{Directory, Image},
     shard::{messaging::postbox::Postbox, sync::signal::Signal, values::activity::Activity},
     types::{ShardId, TopicPartition},
@@ -72,12 +73,24 @@ impl<E: Env> Context<E> {
         Self { rates, ..self }
     }
 
-    /// Waits for the turn of `bytes` within the node's limit on this kind of traffic.
-    pub(super) async fn pace(&self, traffic: Traffic, bytes: usize, bytes_per_second: u64) {
-        let now_ns = self.env.monotonic_ns();
-        let turn_ns = self.rates.of(traffic).reserve(bytes, bytes_per_second as f64, now_ns);
-        if turn_ns.start > now_ns {
-            self.env.sleep(Duration::from_nanos(turn_ns.start - now_ns)).await;
+    /// Waits for the turn of `bytes` within the node's limit on this kind of traffic. It takes a
+    /// new turn if the rate changes meanwhile.
+    pub(super) async fn pace(
+        &self,
+        traffic: Traffic,
+        bytes: usize,
+        bytes_per_second: impl Fn() -> u64,
+    ) {
+        let (mut reserved_at, mut turn_ns) = (None, 0);
+        loop {
+            let (rate, now_ns) = (bytes_per_second(), self.env.monotonic_ns());
+            if reserved_at.replace(rate) != Some(rate) {
+                turn_ns = self.rates.of(traffic).reserve(bytes, rate as f64, now_ns).start;
+            }
+            if turn_ns <= now_ns {
+                return;
+            }
+            self.env.sleep(Duration::from_nanos(turn_ns - now_ns).min(RATE_CHECK_INTERVAL)).await;
         }
     }
 

@@ -122,7 +122,7 @@ fn a_rate_limit_holds_for_the_node_and_one_shard_may_use_all_of_it() {
             let slot = join.slot(at);
             node.sim.env().spawn(async move {
                 for _ in 0..32 / busy {
-                    shard.inner.context.pace(Traffic::Uploads, 1_000, 1_000).await;
+                    shard.inner.context.pace(Traffic::Uploads, 1_000, || 1_000).await;
                 }
                 slot.fulfil(shard.env().monotonic_ns());
             });

@@ -316,7 +316,7 @@ impl<E: Env> Worker<E> {
 
     /// Waits until the node's upload rate allows `bytes` more, and counts them.
     pub(super) async fn pace_upload(&self, bytes: usize) {
-        let rate = self.image().config().tier().map_or(u64::MAX, |it| it.copy_bytes_per_second);
+        let rate = || self.image().config().tier().map_or(u64::MAX, |it| it.copy_bytes_per_second);
         self.context.pace(Traffic::Uploads, bytes, rate).await;
     }
 

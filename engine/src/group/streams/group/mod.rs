@@ -25,10 +25,11 @@ use crate::group::{
 /// The assignor's cost for each task and reported offset, in the steps of `assign_steps_max`.
 const STEPS_PER_TASK: usize = 8;
 
-/// A time before which no targets are computed.
+/// A period in which no targets are computed.
 #[derive(Clone, Copy, Debug, Default)]
 struct Delay {
-    until_ms: u64,
+    /// Its start, and the setting that gives its length, which may change meanwhile.
+    period: Option<(u64, &'static str)>,
     /// The setting that causes it, in words.
     cause: &'static str,
 }
@@ -152,9 +153,14 @@ impl Group {
         usize::try_from(context.setting(self.members.group(), name)).unwrap_or(0)
     }
 
-    fn delay_by(&mut self, setting: &str, cause: &'static str, context: &Context<'_>) {
-        let until_ms = context.now.monotonic_ms + self.count_setting(setting, context) as u64;
-        self.delay = Delay { until_ms, cause };
+    fn delay_by(&mut self, setting: &'static str, cause: &'static str, context: &Context<'_>) {
+        self.delay = Delay { period: Some((context.now.monotonic_ms, setting)), cause };
+    }
+
+    fn is_delayed(&self, context: &Context<'_>) -> bool {
+        self.delay.period.is_some_and(|(since_ms, setting)| {
+            context.now.monotonic_ms < since_ms + self.count_setting(setting, context) as u64
+        })
     }
 
     fn change_endpoints(&mut self) {
@@ -198,7 +204,7 @@ impl Group {
         if have_members_changed || before != self.inputs || self.members.target_epoch() == 0 {
             self.raise_epoch(context);
         }
-        if self.members.needs_targets() && context.now.monotonic_ms >= self.delay.until_ms {
+        if self.members.needs_targets() && !self.is_delayed(context) {
             self.assign(context);
             self.delay_by("streams.assignment.interval.ms", "assignment interval", context);
         }

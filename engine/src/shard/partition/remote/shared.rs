@@ -126,7 +126,8 @@ impl<E: Env> RemoteShared<E> {
     /// Waits until the node's download rate allows `bytes` more.
     pub(super) async fn pace_download(&self, bytes: usize) {
         let context = &self.context;
-        let rate = context.image().config().tier().map_or(u64::MAX, |it| it.fetch_bytes_per_second);
+        let rate =
+            || context.image().config().tier().map_or(u64::MAX, |it| it.fetch_bytes_per_second);
         context.pace(Traffic::Downloads, bytes, rate).await;
     }
 
