@@ -4,15 +4,18 @@
 //! they are stored is for `meta`; what follows from them for the parts that obey them.
 
 use super::{
-    BrokerConfig, ConfigError, DynamicSettings, Overrides, broker_definition,
+    BrokerConfig, ConfigError, DynamicSettings, Overrides, Scope, Usage, broker_definition,
     definition::{Definition, Value},
     dynamic_layer::{ONLY_AT_A_START, checked},
+    group::group_definition,
     lookup::{of_listener, ruling_definition},
     source::Origin,
+    topic_definition,
     topic_table::TOPIC_DEFINITIONS,
 };
-use crate::limits::{
-    BROKER_CHANGES_BYTES_MAX, BROKER_CHANGES_MAX, METADATA_SETTING_NAME_BYTES_MAX,
+use crate::{
+    limits::{BROKER_CHANGES_BYTES_MAX, BROKER_CHANGES_MAX, METADATA_SETTING_NAME_BYTES_MAX},
+    text::escape_controls,
 };
 
 /// Where a broker setting can be changed without a restart.
@@ -249,9 +252,30 @@ impl BrokerConfig {
     }
 }
 
+/// Whether a dynamic value of this broker setting has an effect.
 fn is_honoured(name: &str) -> bool {
-    broker_definition(name).is_some_and(|known| known.usage == super::Usage::Honoured)
+    broker_definition(name).is_some_and(|known| known.usage == Usage::Honoured)
         && super::security::definition(name).is_none()
+        && name != "config.providers"
+}
+
+/// The warning for a change at run time that is accepted but has no effect.
+#[must_use]
+pub fn ignored_change(scope: Scope, name: &str) -> Option<String> {
+    let (resource, definition) = match scope {
+        Scope::Broker if is_honoured(name) => return None,
+        Scope::Broker => ("broker", ruling_definition(name)),
+        Scope::Topic => ("topic", Some(topic_definition(name).ok()?)),
+        Scope::Group => ("group", Some(group_definition(name).ok()?)),
+    };
+    let detail = match definition.map(|it| it.usage) {
+        Some(Usage::Honoured) if scope != Scope::Broker => return None,
+        Some(Usage::Honoured) => " if it is set at run time",
+        Some(_) => "",
+        None => "; check its spelling",
+    };
+    let name = escape_controls(name);
+    Some(format!("the {resource} setting {name} is stored but has no effect in Millrace{detail}"))
 }
 
 /// Whether the metadata log takes them: names that nobody knows come without bound otherwise.

@@ -69,7 +69,7 @@ pub use connections::ConnectionLimits;
 pub use cpu_list::CpuList;
 pub use definition::{Definition, Rule, Synonym, Usage, Value, ValueType};
 pub use describe::{Entry, EntrySource, EntrySynonym};
-pub use dynamic::{Update, update_of};
+pub use dynamic::{Update, ignored_change, update_of};
 pub use dynamic_layer::DynamicSettings;
 pub use environment::environment_name;
 pub use error::ConfigError;

@@ -3,8 +3,11 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use millrace_engine::{config::Property, text::hide_if_secret};
-use millrace_net::client::admin::{Admin, AlterOp, Resource};
+use millrace_engine::{
+    config::{Property, Scope, ignored_change},
+    text::hide_if_secret,
+};
+use millrace_net::client::admin::{Admin, AlterOp, MirrorSupport, Resource};
 
 use super::{
     credentials,
@@ -54,6 +57,7 @@ impl Alter {
             Subject::One(owner) => {
                 refuse_unknown(&mut admin, &owner, &self.changes.delete_config)?;
                 owner.alter(&mut admin, &changes)?;
+                warn_if_ignored(&mut admin, &owner, &changes);
                 match owner {
                     Owner::Resource(Resource::AllBrokers) => {
                         "default config for brokers in the cluster".to_owned()
@@ -88,6 +92,25 @@ impl Changes {
         }
         changes.extend(self.delete_config.iter().cloned().map(AlterOp::Delete));
         Ok(changes)
+    }
+}
+
+/// Names the new values that Millrace ignores. Kafka's protocol has no field for a warning.
+fn warn_if_ignored(admin: &mut Admin, owner: &Owner, changes: &[AlterOp]) {
+    let scope = match owner {
+        Owner::Resource(Resource::Topic(_)) => Scope::Topic,
+        Owner::Resource(Resource::Broker(_) | Resource::AllBrokers) => Scope::Broker,
+        Owner::Resource(Resource::Group(_)) => Scope::Group,
+        Owner::Resource(Resource::BrokerLogger(_)) | Owner::Subscription(_) => return,
+    };
+    let warning = |change: &AlterOp| match change {
+        AlterOp::Set(name, _) => ignored_change(scope, name),
+        _ => None,
+    };
+    let warnings: Vec<_> = changes.iter().filter_map(warning).collect();
+    // Only Millrace has this feature. Another broker may well obey the settings.
+    if !warnings.is_empty() && admin.mirror_support().is_ok_and(|it| it != MirrorSupport::None) {
+        warnings.iter().for_each(|it| millrace_engine::notice!("millrace: {it}"));
     }
 }
 

@@ -22,8 +22,10 @@ fn shown(text: &str) -> String {
 
 fn row(out: &mut String, definition: &Definition, fallback: bool) {
     let Definition { name, rule, default, synonyms, usage, doc } = definition;
+    let is_dynamic =
+        update_of(name) == Update::ClusterWide && ignored_change(Scope::Broker, name).is_none();
     let mark = match usage {
-        Usage::Honoured if !fallback && update_of(name) == Update::ClusterWide => " +",
+        Usage::Honoured if !fallback && is_dynamic => " +",
         Usage::Honoured => "",
         _ => " *",
     };

@@ -4,38 +4,31 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    config::{ACCEPTED_DEFINITIONS, GROUP_DEFINITIONS, TOPIC_DEFINITIONS, Usage},
+    config::{Scope, ignored_change},
+    limits::BROKER_CHANGES_MAX,
     meta::records::record::MetaRecord,
 };
 
 /// The ignored settings that this process has reported.
 #[derive(Default)]
 pub(crate) struct IgnoredSettings {
-    reported: BTreeSet<&'static str>,
+    reported: BTreeSet<String>,
 }
 
 impl IgnoredSettings {
     /// Logs a warning for each ignored setting in `record` that has not been reported yet.
     pub(crate) fn warn(&mut self, record: &MetaRecord) {
-        let (resource, overrides, known) = match record {
+        let (scope, overrides) = match record {
             MetaRecord::TopicCreated { overrides, .. }
-            | MetaRecord::ConfigChanged { overrides, .. } => {
-                ("topic", overrides, TOPIC_DEFINITIONS)
-            }
-            MetaRecord::BrokerConfigChanged { overrides, .. } => {
-                ("broker", overrides, ACCEPTED_DEFINITIONS)
-            }
-            MetaRecord::GroupConfigChanged { overrides, .. } => {
-                ("group", overrides, GROUP_DEFINITIONS)
-            }
+            | MetaRecord::ConfigChanged { overrides, .. } => (Scope::Topic, overrides),
+            MetaRecord::BrokerConfigChanged { overrides, .. } => (Scope::Broker, overrides),
+            MetaRecord::GroupConfigChanged { overrides, .. } => (Scope::Group, overrides),
             _ => return,
         };
-        for name in known.iter().filter(|it| it.usage == Usage::Accepted).map(|it| it.name) {
-            if overrides.contains_key(name) && self.reported.insert(name) {
-                crate::notice!(
-                    "millrace: the {resource} setting {name} is stored but has no effect in \
-                     Millrace"
-                );
+        for warning in overrides.keys().filter_map(|name| ignored_change(scope, name)) {
+            // Clients can invent any number of names.
+            if self.reported.len() < BROKER_CHANGES_MAX && self.reported.insert(warning.clone()) {
+                crate::notice!("millrace: {warning}");
             }
         }
     }
