@@ -127,7 +127,7 @@ fn a_tool_can_compare_replicas_and_a_consumer_without_a_rack_is_sent_to_the_lead
     cluster.append("t", &[("", "a"), ("", "b")]);
     let leader = cluster.wait_for_isr("t", &[1, 2, 3]).leader;
     let topic_id = cluster.admin().metadata(Some(&["t"])).expect("metadata").topics["t"].topic_id;
-    let topics = [Topic { topic_id, ..Topic::named("t", 1) }];
+    let topics = [Topic { topic_id, name: "t".into(), partitions: 1 }];
     let partitions = [FetchPartition::new(0, 0, 1 << 20)];
     let mut fetch = |node, version, replica_id| {
         let topics = Grouped::Values { topics: &topics, partitions: &partitions };

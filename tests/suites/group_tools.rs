@@ -398,12 +398,12 @@ fn brokers_loggers_and_quotas_have_settings_too() {
     };
     let shown =
         |arguments: &[&str]| done(&broker, &[&["configs", "describe"], arguments].concat(), "");
-    let cleaner = ["--add-config", "log.cleaner.threads=2"];
+    let cleaner = ["--add-config", "log.cleaner.backoff.ms=2"];
     let default = "default config for brokers in the cluster";
     set(&[&["--broker-defaults"], &cleaner[..]].concat(), default);
-    assert!(!shown(&["--broker", "1"]).contains("threads"), "it is not the broker's own");
+    assert!(!shown(&["--broker", "1"]).contains("backoff"), "it is not the broker's own");
     let all = shown(&["--entity-type", "brokers"]);
-    let expected = "Default configs for brokers in the cluster are:\n  log.cleaner.threads=2 ";
+    let expected = "Default configs for brokers in the cluster are:\n  log.cleaner.backoff.ms=2 ";
     assert!(all.contains(expected), "{all}");
     set(&["--broker-logger", "1", "--add-config", "root=WARN"], "config for broker-logger 1");
     assert!(shown(&["--broker-logger", "1"]).contains("\n  root=WARN "));

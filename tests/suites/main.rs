@@ -12,6 +12,7 @@ mod bench_settings;
 mod bench_workloads;
 mod cgroup_limits;
 mod changed_files;
+mod changed_settings;
 mod cluster_clients;
 mod cluster_damage;
 mod cluster_data;

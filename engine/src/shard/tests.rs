@@ -2,6 +2,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "the tests change real directories")]
 
+mod changed_settings;
 mod cleaner;
 mod directories;
 mod failed_disk;

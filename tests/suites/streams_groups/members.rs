@@ -208,6 +208,11 @@ fn settings_delay_assignments_or_turn_the_protocol_off() {
         "5 Assignment delayed due to the configured assignment interval."
     );
     assert_eq!(counts(&members), [(0, 0), (2, 0), (0, 0)]);
+    configure(at, &[("streams.assignment.interval.ms", "0")]);
+    eventually("the new interval ends the delay", || {
+        members[2].heartbeat(at);
+        (!members[2].status.contains("delayed")).then_some(())
+    });
     broker.kill();
     broker.restart_with(&[("group.coordinator.rebalance.protocols", "classic,consumer")]);
     assert_eq!(error_of(at, &members[1].request()), ErrorCode::UnsupportedVersion);

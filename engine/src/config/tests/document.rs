@@ -6,8 +6,8 @@
 use std::{fmt::Write, fs, path::PathBuf};
 
 use super::super::{
-    ACCEPTED_DEFINITIONS, BROKER_DEFINITIONS, Definition, GROUP_DEFINITIONS, TOPIC_DEFINITIONS,
-    Update, Usage, update_of,
+    ACCEPTED_DEFINITIONS, BROKER_DEFINITIONS, Definition, GROUP_DEFINITIONS, Scope,
+    TOPIC_DEFINITIONS, Update, Usage, ignored_change, update_of,
 };
 
 const BEGIN: &str = "<!-- generated from the tables of engine::config -->\n";

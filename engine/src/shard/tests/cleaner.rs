@@ -27,7 +27,7 @@ fn compacted(world: &mut World, name: &str, id: u8, settings: Settings) -> Rc<Pa
 }
 
 /// Adds a record of one of three keys, which claims to be two hours old.
-fn append(partition: &Partition<FakeEnv>, now_ms: i64, key: usize) {
+pub(super) fn append(partition: &Partition<FakeEnv>, now_ms: i64, key: usize) {
     let mut builder = BatchBuilder::new();
     let (key, timestamp_ms) = (key.to_le_bytes(), now_ms - 7_200_000);
     let record =

@@ -22,7 +22,7 @@ pub(super) const OTHER: TopicId = TopicId([0xa5; 16]);
 /// A broker of one shard over `/0`, `/1` and so on, and its metadata.
 pub(super) struct Node {
     pub(super) sim: Sim,
-    state: State,
+    pub(super) state: State,
     /// The disk of each, and its health.
     disks: Vec<(FakeDisk, DiskHealth)>,
     absent: Vec<Directory>,
@@ -31,6 +31,10 @@ pub(super) struct Node {
 impl Node {
     pub(super) fn new(directories: usize) -> Self {
         let broker = BrokerConfig::load(&Sources::default()).expect("the defaults are valid");
+        Self::configured(broker, directories)
+    }
+
+    pub(super) fn configured(broker: BrokerConfig, directories: usize) -> Self {
         let mut state = State::new(Arc::new(broker));
         let identity = Record::Identity { cluster_id: "c".to_owned(), node_id: NodeId(1) };
         state.apply(&identity).expect("applied");

@@ -35,7 +35,11 @@ fn filled(node: &mut Node) -> Shard<FakeEnv> {
     shard
 }
 
-fn move_to(node: &Node, shard: &Shard<FakeEnv>, to: i64) -> Result<(), failure::Failure> {
+pub(super) fn move_to(
+    node: &Node,
+    shard: &Shard<FakeEnv>,
+    to: i64,
+) -> Result<(), failure::Failure> {
     let asking = shard.clone();
     let asked = async move { asking.call(partition_of(ORDERS), Call::MoveTo, to).await };
     node.sim.block_on(asked).map(|_| ())
