@@ -15,7 +15,7 @@ use crate::{
     },
     group::Topics,
     io::{Spawn, fake::FakeEnv, rates::Traffic},
-    log::{CleanerLimits, Settings},
+    log::{CleanerLimits, Log, Settings},
     meta::{Command, ConfigResource},
     types::NodeId,
 };
@@ -144,7 +144,7 @@ impl Running {
     }
 }
 
-fn log_of(shard: &Shard<FakeEnv>) -> crate::log::Log<FakeEnv> {
+fn log_of(shard: &Shard<FakeEnv>) -> Rc<Log<FakeEnv>> {
     shard.find(partition_of(ORDERS)).expect("open").log()
 }
 

@@ -210,8 +210,8 @@ impl<E: Env> Shard<E> {
             None => self.begin_copy(moving).await?,
         };
         self.admit(moving)?;
-        let rate = self.image().config().alter_log_dirs_max_bytes_per_second;
-        transfer.follow(rate as f64).await?;
+        let rate = || self.image().config().alter_log_dirs_max_bytes_per_second as f64;
+        transfer.follow_at(&rate).await?;
         if moving.is_behind() {
             return Ok(MoveStatus::Behind);
         }
