@@ -265,6 +265,9 @@ pub const ANSWER_BUDGET_BYTES: usize = 32 << 20;
 /// Longest wait at a stop for connections to get the answers they are owed.
 pub const DRAIN_DEADLINE: Duration = Duration::from_secs(5);
 
+/// How often a node checks that its log directories are still the ones that it has opened.
+pub(crate) const DIRECTORY_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
 /// How often a starting broker checks whether it, or the rest of its cluster, is online.
 pub(crate) const STARTUP_POLL: Duration = Duration::from_millis(2);
 

@@ -20,6 +20,8 @@ use crate::error::{Error, FlushFailed, Result};
 #[derive(Clone, Debug, Default)]
 pub struct DiskHealth {
     reason: Arc<OnceLock<String>>,
+    /// Why this one directory is no longer at its path. The file system's others go on.
+    loss: Arc<OnceLock<String>>,
     /// The bytes that the logs of all shards are about to allocate.
     claimed_bytes: Arc<AtomicU64>,
 }
@@ -53,14 +55,36 @@ impl DiskHealth {
             let found = found.map_err(|e| Error::from_io(&path.display().to_string(), &e))?;
             let same = known.iter().find(|(device, _)| *device == found.dev());
             let health = same.map(|(_, health)| health.clone()).unwrap_or_default();
-            known.push((found.dev(), health));
+            known.push((found.dev(), Self { loss: Arc::default(), ..health }));
         }
         Ok(known.into_iter().map(|(_, health)| health).collect())
     }
 
     /// Marks the file system as failed; the first reason stays, and the operator is told of it.
     pub fn fail(&self, reason: impl Into<String>) {
-        let reason = reason.into();
+        // The failures in a lost directory say nothing about its file system.
+        if self.loss().is_none() {
+            self.fail_file_system(reason.into());
+        }
+    }
+
+    /// Fails only this directory, because it is no longer the one that the node has opened.
+    pub(super) fn lose_directory(&self, reason: String) {
+        if self.loss.set(reason.clone()).is_ok() {
+            crate::notice!(error: "millrace: {reason}");
+        }
+    }
+
+    /// The reason given to [`DiskHealth::lose_directory`].
+    pub(super) fn loss(&self) -> Option<&str> {
+        self.loss.get().map(String::as_str)
+    }
+
+    fn reason(&self) -> Option<&String> {
+        self.reason.get().or_else(|| self.loss.get())
+    }
+
+    fn fail_file_system(&self, reason: String) {
         if self.reason.set(reason.clone()).is_ok() {
             crate::notice!(error: "millrace: {reason}");
         }
@@ -69,13 +93,13 @@ impl DiskHealth {
     /// The failure, if there was one.
     #[must_use]
     pub fn failure(&self) -> Option<Error> {
-        self.reason.get().map(|reason| Error::until_restart(reason.clone()))
+        self.reason().map(|reason| Error::until_restart(reason.clone()))
     }
 
     /// Whether the file system has failed.
     #[must_use]
     pub fn is_failed(&self) -> bool {
-        self.reason.get().is_some()
+        self.reason().is_some()
     }
 
     /// Announces an allocation to the other shards. Also returns the sum of all claims.
@@ -86,7 +110,7 @@ impl DiskHealth {
 
     /// Lets a change of the file system begin, unless it has failed.
     pub(crate) fn admit(&self) -> io::Result<()> {
-        self.reason.get().map_or(Ok(()), |reason| Err(FlushFailed::before(reason)))
+        self.reason().map_or(Ok(()), |reason| Err(FlushFailed::before(reason)))
     }
 
     /// What a change of `what` has come to: a failed flush in it fails the file system, and one
@@ -95,14 +119,14 @@ impl DiskHealth {
         match &changed {
             Err(error) if FlushFailed::is(error) => {
                 let what = what.display();
-                self.fail(format!(
+                self.fail_file_system(format!(
                     "{what}: {error}; records that were not yet synced may be lost, and the broker \
                      refuses writes to this file system until a restart; check the disk and the \
                      kernel log, then restart the broker"
                 ));
             }
-            Err(_) => {}
-            Ok(_) => self.admit()?,
+            Err(_) if self.loss().is_none() => {}
+            _ => self.admit()?,
         }
         changed
     }
@@ -114,7 +138,8 @@ impl DiskHealth {
     /// The failure of the file system, also one that somebody else met meanwhile: it may have been
     /// about what this flush was to cover.
     pub fn flush(&self, what: &Path, work: impl FnOnce() -> io::Result<()>) -> Result<()> {
-        let flushed = self.admit().and_then(|()| work().map_err(FlushFailed::mark));
+        self.failure().map_or(Ok(()), Err)?;
+        let flushed = work().map_err(FlushFailed::mark);
         // The first failure is told to everybody.
         let _told_below = self.judge(what, flushed);
         self.failure().map_or(Ok(()), Err)

@@ -209,6 +209,14 @@ pub trait Disk: Clone + 'static {
             length
         }
     }
+    /// The positions of those open files that are no longer at their paths. A disk that no other
+    /// program changes has none.
+    fn find_displaced(
+        &self,
+        _files: Vec<(Self::File, PathBuf)>,
+    ) -> impl Future<Output = Vec<usize>> {
+        async { Vec::new() }
+    }
     /// When the file was last written, in ms since the Unix epoch. A disk that cannot tell returns
     /// `i64::MAX`.
     fn modified_ms(&self, _path: &Path) -> impl Future<Output = io::Result<i64>> {

@@ -137,6 +137,11 @@ impl<D: Disk> Disk for StickyDisk<D> {
         self.disk.file_lengths(paths)
     }
 
+    async fn find_displaced(&self, files: Vec<(Self::File, PathBuf)>) -> Vec<usize> {
+        let files = files.into_iter().map(|(file, path)| (file.file, path)).collect();
+        self.disk.find_displaced(files).await
+    }
+
     fn modified_ms(&self, path: &Path) -> impl Future<Output = io::Result<i64>> {
         self.disk.modified_ms(path)
     }

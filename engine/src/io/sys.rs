@@ -465,6 +465,11 @@ pub(super) fn links(file: BorrowedFd<'_>) -> io::Result<u64> {
     Ok(status(file)?.st_nlink as _)
 }
 
+/// What tells `file` from every other open file.
+pub(super) fn device_and_inode(file: BorrowedFd<'_>) -> io::Result<(u64, u64)> {
+    status(file).map(|it| (it.st_dev, it.st_ino))
+}
+
 fn status(file: BorrowedFd<'_>) -> io::Result<libc::stat> {
     let mut answer = MaybeUninit::<libc::stat>::zeroed();
     // SAFETY: `answer` is a valid place for the result.

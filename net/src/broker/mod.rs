@@ -8,6 +8,7 @@ mod accept;
 mod address_limit;
 mod control;
 mod controller_clients;
+mod directory_watch;
 mod member;
 mod peer_address;
 mod replay;
@@ -55,6 +56,7 @@ pub use self::resources::Resources;
 use self::{
     address_limit::AddressCounts,
     control::{Control, ControlLink},
+    directory_watch::DirectoryWatch,
     route::Route,
 };
 use crate::{
@@ -127,6 +129,7 @@ pub struct Running {
     monitor: Arc<Monitor>,
     metrics: Option<admin::Server>,
     summary: String,
+    directories: DirectoryWatch,
 }
 
 /// Starts a broker; returns when every shard serves.
@@ -134,6 +137,16 @@ pub struct Running {
 /// # Errors
 /// One line: what, where, what to do. Nothing is left running.
 pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
+    let mut running = start_unwatched(config, options)?;
+    let stop = running.stopper();
+    if let Err(error) = running.directories.start(stop) {
+        running.stopper()();
+        return running.wait().and(Err(error));
+    }
+    Ok(running)
+}
+
+fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     let config = Arc::new(config);
     let security = check_host(&config, &options)?;
     let store = config.tier().map(Store::open).transpose()?;
@@ -281,6 +294,7 @@ impl Running {
             monitor,
             metrics,
             summary: String::new(),
+            directories: DirectoryWatch::hold(&config.log_dirs, health)?,
         })
     }
 
@@ -380,13 +394,15 @@ impl Running {
     /// The first thing that kept a shard or the metadata log from a clean stop.
     pub fn wait(self) -> Result<u64> {
         let Some((plan, shards)) = self.broker else {
-            return self.control.map_or(Ok(()), Control::wait).map(|()| 0);
+            let ended = self.control.map_or(Ok(()), Control::wait);
+            return self.directories.check_first().and(ended).map(|()| 0);
         };
         let outcome = shards.join();
         plan.meta.stop();
         let unclean = plan.unclean.lock().unwrap_or_else(PoisonError::into_inner).take();
         let outcome = unclean.map_or(outcome, Err);
-        self.control.map_or(Ok(()), |control| control.end(outcome.is_ok())).and(outcome)?;
+        let ended = self.control.map_or(Ok(()), |control| control.end(outcome.is_ok()));
+        self.directories.check_first().and(ended).and(outcome)?;
         Ok(plan.hops.load(Ordering::Acquire))
     }
 }

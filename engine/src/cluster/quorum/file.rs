@@ -51,6 +51,9 @@ impl<D: Disk> DiskQuorumFile<D> {
 
     async fn write(&self, bytes: &[u8]) -> io::Result<D::File> {
         let (file, at) = self.open.borrow().clone().ok_or(io::ErrorKind::NotFound)?;
+        if file.links().is_ok_and(|links| links == 0) {
+            return Err(io::Error::other("the file was removed while the node was running"));
+        }
         let mut buffer = TailBuf::unpooled(bytes.len());
         buffer.append(bytes);
         let ranges = [buffer.io_range(0..bytes.len())];

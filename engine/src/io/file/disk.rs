@@ -23,6 +23,7 @@ use std::{
 use super::{
     capabilities::{self, Capabilities},
     directory::{create_dir_durably, sync_dir},
+    held::{check_path, is_displaced},
     open_file::RealFile,
     zeros::Zeros,
 };
@@ -72,6 +73,7 @@ impl RealDisk {
         let path = dir.to_owned();
         let scratch = format!(".direct-probe-{}-{}", std::process::id(), local.port.shard);
         let found = local.blocking.run(move || {
+            check_path(&path)?;
             create_dir_durably(&path)?;
             let capabilities = capabilities::examine(&path, &scratch)?;
             let flush_handle = capabilities::flush_handle(&path)?;
@@ -104,6 +106,16 @@ impl RealDisk {
     ) -> io::Result<T> {
         self.shared.blocking.run(work).await
     }
+
+    /// Runs `work` on `path`, unless its log directory is no longer the one that was opened.
+    async fn at_path<T: Send + 'static>(
+        &self,
+        path: &Path,
+        work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let path = path.to_owned();
+        self.blocking(move || check_path(&path).and_then(|()| work(&path))).await
+    }
 }
 
 impl Disk for RealDisk {
@@ -133,17 +145,20 @@ impl Disk for RealDisk {
     }
 
     async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<RealFile> {
-        let path = path.to_owned();
         let is_cached = mode == OpenMode::WriteCached;
         let flags = if self.shared.capabilities.direct && !is_cached { libc::O_DIRECT } else { 0 };
         let needs_lock = self.shared.capabilities.needs_defrag_lock && mode != OpenMode::Read;
-        let opened = self.blocking(move || {
+        let opened = self.at_path(path, move |path| {
             let mut options = OpenOptions::new();
             options
                 .read(true)
                 .write(mode != OpenMode::Read)
                 .create(mode == OpenMode::Write || is_cached);
             let file = options.custom_flags(flags).open(path)?;
+            if mode != OpenMode::Read {
+                // A mount may have come between the check and the call.
+                check_path(path)?;
+            }
             if needs_lock {
                 // If another program's lock is in the way, that lock keeps e4defrag out instead.
                 let _best_effort = sys::take_read_lock(file.as_fd());
@@ -154,38 +169,46 @@ impl Disk for RealDisk {
     }
 
     async fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        let dir = dir.to_owned();
-        self.blocking(move || list(&dir)).await
+        self.at_path(dir, list).await
     }
 
     async fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        let dir = dir.to_owned();
-        self.blocking(move || create_dir_durably(&dir)).await
+        self.at_path(dir, create_dir_durably).await
     }
 
     async fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (from.to_owned(), to.to_owned());
-        self.blocking(move || fs::rename(from, to)).await
+        let to = to.to_owned();
+        self.at_path(from, move |from| fs::rename(from, to)).await
     }
 
     async fn remove_file(&self, path: &Path) -> io::Result<()> {
-        let path = path.to_owned();
-        self.blocking(move || fs::remove_file(path)).await
+        self.at_path(path, |path| fs::remove_file(path)).await
     }
 
     async fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        let path = path.to_owned();
-        self.blocking(move || fs::remove_dir(path)).await
+        self.at_path(path, |path| fs::remove_dir(path)).await
     }
 
     async fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        let dir = dir.to_owned();
-        self.blocking(move || sync_dir(&dir)).await
+        self.at_path(dir, sync_dir).await
     }
 
     async fn file_lengths<const N: usize>(&self, paths: [PathBuf; N]) -> [io::Result<u64>; N] {
         let length = |path| Ok(fs::metadata(path)?.len());
         self.shared.blocking.run(move || paths.map(length)).await
+    }
+
+    async fn find_displaced(&self, files: Vec<(RealFile, PathBuf)>) -> Vec<usize> {
+        let files: Vec<_> = files.into_iter().map(|(file, path)| (file.fd(), path)).collect();
+        let find = move || {
+            let is_gone = |at: &usize| {
+                let (fd, path) = &files[*at];
+                // The loss of the whole directory is reported once, and not for each file.
+                is_displaced(fd.as_fd(), path) && check_path(path).is_ok()
+            };
+            (0..files.len()).filter(is_gone).collect()
+        };
+        self.shared.blocking.run(find).await
     }
 
     async fn modified_ms(&self, path: &Path) -> io::Result<i64> {
@@ -201,18 +224,17 @@ impl Disk for RealDisk {
     }
 
     async fn read_file(&self, path: &Path, cap_bytes: u64) -> io::Result<Vec<u8>> {
-        let path = path.to_owned();
-        self.blocking(move || read_file(&path, cap_bytes)).await
+        self.at_path(path, move |path| read_file(path, cap_bytes)).await
     }
 
     async fn write_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let (path, bytes) = (path.to_owned(), copy_in_turns(bytes).await);
-        self.blocking(move || replace_file(&path, &bytes, 0o666)).await
+        let bytes = copy_in_turns(bytes).await;
+        self.at_path(path, move |path| replace_file(path, &bytes, 0o666)).await
     }
 
     async fn write_private_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let (path, bytes) = (path.to_owned(), bytes.to_owned());
-        self.blocking(move || replace_file(&path, &bytes, PRIVATE_MODE)).await
+        let bytes = bytes.to_owned();
+        self.at_path(path, move |path| replace_file(path, &bytes, PRIVATE_MODE)).await
     }
 }
 
@@ -264,6 +286,7 @@ fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
         return Err(error);
     }
     file.sync_all().map_err(FlushFailed::mark)?;
+    check_path(path)?;
     fs::rename(&temporary, path)?;
     path.parent().map_or(Ok(()), sync_dir)
 }

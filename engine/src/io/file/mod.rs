@@ -8,6 +8,7 @@ mod ballast;
 mod capabilities;
 mod directory;
 mod disk;
+mod held;
 mod open_file;
 pub(crate) mod plain;
 mod read_only;
@@ -15,9 +16,11 @@ mod reserve;
 mod stable_writes;
 mod zeros;
 
+pub(crate) use self::held::EssentialFile;
 pub use self::{
     ballast::keep_ballast,
     disk::RealDisk,
+    held::HeldDirectory,
     open_file::RealFile,
     read_only::{ReadOnlyDisk, ReadOnlyFile},
     reserve::adjust_reserve,

@@ -63,6 +63,11 @@ impl RealFile {
         Self { open: Rc::new(Open { disk, fd: Arc::new(file.into()), is_cached }) }
     }
 
+    /// The descriptor, for a call on another thread.
+    pub(super) fn fd(&self) -> Arc<OwnedFd> {
+        self.open.fd.clone()
+    }
+
     /// Any descriptor as a file of `disk`, to see failures that a real file does not have.
     #[cfg(test)]
     pub(super) fn of(disk: &super::RealDisk, file: File) -> Self {

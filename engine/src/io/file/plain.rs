@@ -13,7 +13,7 @@ use std::{
     path::Path,
 };
 
-use super::{directory, disk};
+use super::{directory, disk, held::check_path};
 
 /// The files of the calling thread: the host's, unless a test has mounted the fake disk.
 pub(crate) fn files() -> &'static dyn Files {
@@ -88,6 +88,7 @@ struct Host;
 
 impl Files for Host {
     fn open(&self, path: &Path, how: Opening) -> io::Result<Box<dyn PlainFile>> {
+        check_path(path)?;
         let mut options = File::options();
         match how {
             Opening::Existing => options.write(true),
@@ -103,6 +104,7 @@ impl Files for Host {
     }
 
     fn read(&self, path: &Path, most_bytes: u64) -> io::Result<Vec<u8>> {
+        check_path(path)?;
         let mut bytes = Vec::new();
         File::open(path)?.take(most_bytes).read_to_end(&mut bytes)?;
         Ok(bytes)
@@ -113,10 +115,12 @@ impl Files for Host {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        check_path(dir)?;
         disk::list(dir)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        check_path(from)?;
         fs::rename(from, to)
     }
 
@@ -132,18 +136,22 @@ impl Files for Host {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
+        check_path(path)?;
         fs::remove_file(path)
     }
 
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
+        check_path(dir)?;
         fs::create_dir(dir)
     }
 
     fn create_data_dir(&self, dir: &Path) -> io::Result<()> {
+        check_path(dir)?;
         directory::create_data_dir(dir)
     }
 
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
+        check_path(dir)?;
         fs::remove_dir_all(dir)
     }
 }

@@ -12,6 +12,7 @@ use std::{
     path::Path,
 };
 
+use super::held::check_path;
 use crate::{io::sys, limits::RESERVE_FILE_BYTES_MAX};
 
 const FILE_NAME: &str = "millrace.reserve";
@@ -22,6 +23,7 @@ const FILE_NAME: &str = "millrace.reserve";
 /// # Errors
 /// The file system's.
 pub fn adjust_reserve(dir: &Path) -> io::Result<()> {
+    check_path(dir)?;
     let (path, space) = (dir.join(FILE_NAME), sys::space(dir)?);
     let bytes = (space.headroom_bytes() / 4).min(RESERVE_FILE_BYTES_MAX);
     let exists = fs::exists(&path)?;

@@ -28,7 +28,10 @@ use super::{image::state::State, records::record::MetaRecord};
 use crate::{
     error::{Error, Kind, Result},
     io::{
-        file::plain::{Opening, PlainFile, files},
+        file::{
+            EssentialFile,
+            plain::{Opening, PlainFile, files},
+        },
         health::DiskHealth,
     },
     limits,
@@ -57,6 +60,7 @@ pub(super) struct Store {
     dir: PathBuf,
     file: Box<dyn PlainFile>,
     path: PathBuf,
+    essential: Option<EssentialFile>,
     salt: u64,
     /// Bytes that count; zeros follow.
     length: u64,
@@ -170,6 +174,7 @@ impl Store {
             file,
             path: dir.join(file_name(FileKind::Log, header.index)),
             dir,
+            essential: None,
             salt: header.salt,
             length: length as u64,
             ahead_end,
@@ -179,6 +184,11 @@ impl Store {
             health,
             failure: None,
         })
+    }
+
+    /// Makes the removal of the log's file stop the node, unless descriptors are short.
+    fn watch_file(&mut self) {
+        self.essential = EssentialFile::open(&self.path).ok();
     }
 
     /// Has the next checkpoint make a snapshot, however short the log is.
@@ -218,6 +228,7 @@ impl Store {
             sync_opened(&self.dir, &*prepared.directory, &self.health)?;
         }
         *self = prepared.store;
+        self.watch_file();
         self.remove_old().or_else(|error| match error.kind() {
             // They go with those of the next time.
             Kind::Full => Ok(()),
@@ -395,6 +406,8 @@ fn list(dir: &Path) -> Result<(Vec<u64>, Vec<u64>)> {
 #[derive(Debug)]
 pub(super) struct Lock {
     _file: Box<dyn PlainFile>,
+    /// Shows whether the directory was emptied. `rm -r DIR/*` leaves the lock file.
+    identity: Option<EssentialFile>,
 }
 
 /// Makes `dir` if need be, takes its lock, and makes the names in it durable; another process that
@@ -404,7 +417,7 @@ pub(super) fn lock(dir: &Path, health: &DiskHealth) -> Result<Lock> {
     let path = dir.join(LOCK_FILE);
     let file = files().open(&path, Opening::Any).map_err(|error| failed(&path, &error))?;
     match file.try_lock() {
-        Ok(()) => sync_found(dir, health).map(|()| Lock { _file: file }),
+        Ok(()) => sync_found(dir, health).map(|()| Lock { _file: file, identity: None }),
         Err(TryLockError::WouldBlock) => {
             let dir = dir.display();
             let message = format!(
@@ -525,8 +538,8 @@ fn write_temporary(dir: &Path, name: &str, bytes: &[u8], health: &DiskHealth) ->
 /// Makes a directory and those above it that are missing, durably: else a power cut could take all
 /// that was flushed in it.
 fn create_dir(dir: &Path, health: &DiskHealth) -> Result<()> {
-    let made = health.admit().and_then(|()| files().create_data_dir(dir));
-    health.judge(dir, made).map_err(|error| failed(dir, &error))
+    let made = health.admit().and_then(|()| health.judge(dir, files().create_data_dir(dir)));
+    made.map_err(|error| failed(dir, &error))
 }
 
 fn sync_dir(dir: &Path, health: &DiskHealth) -> Result<()> {

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     config::BrokerConfig,
     error::{Error, Kind, Result},
-    io::health::DiskHealth,
+    io::{file::EssentialFile, health::DiskHealth},
     meta::{
         image::state::State,
         records::{levels::FORMAT_LEVEL, record::MetaRecord},
@@ -80,7 +80,7 @@ pub(in crate::meta) fn open_or_begin(
     new: Option<(Option<&str>, u16, &[MetaRecord])>,
 ) -> Result<Option<Opened>> {
     let dirs = broker.log_dirs.clone();
-    let locks = dirs.iter().map(|dir| store::lock(dir, health)).collect::<Result<Vec<_>>>()?;
+    let mut locks = dirs.iter().map(|dir| store::lock(dir, health)).collect::<Result<Vec<_>>>()?;
     let found = dirs.iter().map(|dir| store::read_identity(dir)).collect::<Result<Vec<_>>>()?;
     let first = dirs.first().expect("the configuration has a directory");
     let mut state = State::new(broker.clone());
@@ -110,6 +110,11 @@ pub(in crate::meta) fn open_or_begin(
     let changes = directories::changes(state.image(), &directories);
     let records: Vec<_> = level.into_iter().chain(changes).collect();
     commit(&mut state, &mut store, &records)?;
+    store.watch_file();
+    for (lock, dir) in locks.iter_mut().zip(&dirs) {
+        let path = dir.join(store::identity::FILE_NAME);
+        lock.identity = Some(EssentialFile::open(&path).map_err(|it| store::failed(&path, &it))?);
+    }
     Ok(Some(Opened { state, store, directories, locks }))
 }
 
