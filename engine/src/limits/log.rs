@@ -315,6 +315,9 @@ pub const TAIL_IDLE_MS: i64 = 10_000;
 /// The interval between two rounds of a volume's periodic check, in milliseconds.
 pub const PERIODIC_CHECK_INTERVAL_MS: u64 = 2_000;
 
+/// The number of logs whose files one blocking call looks for.
+pub(crate) const LOGS_CHECKED_AT_A_TIME: usize = 128;
+
 /// Bytes written since the last checkpoint, from which on the periodic check writes a new one for
 /// the next flush to cover.
 pub const DURABLE_RECORD_BYTES: u64 = 1 << 20;

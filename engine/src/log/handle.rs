@@ -22,7 +22,7 @@ use crate::{
         state::{Shared, offsets::LogOffsets, volume::Volume},
         write::{
             append::{self, AppendError, Appended},
-            checkpoint, close, flush, producer_limit, seal,
+            checkpoint, close, displaced, flush, producer_limit, seal,
         },
     },
     types::{LeaderEpoch, Offset, ProducerId},
@@ -243,6 +243,7 @@ impl<E: Env> Log<E> {
 
     /// As [`Log::compact`], and follows changes of the rate in `limits`.
     pub(crate) async fn compact_within(&self, limits: &dyn Fn() -> CleanerLimits) -> Result<bool> {
+        displaced::check(&self.shared).await;
         compaction::clean(&self.shared, limits).await
     }
 

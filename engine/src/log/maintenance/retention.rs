@@ -23,7 +23,7 @@ use crate::{
             segment::Segment,
             volume::{Volume, clock_guard::ClockJump},
         },
-        write::{append::roll_segment, checkpoint, flush, recycle, seal},
+        write::{append::roll_segment, checkpoint, displaced, flush, recycle, seal},
     },
     types::Offset,
 };
@@ -97,6 +97,7 @@ pub(crate) async fn apply_retention<E: Env>(
 ) -> Result<usize> {
     let check = Check { now_ms, jump: shared.volume.clock_jump(), local };
     shared.volume.health().failure().map_or(Ok(()), Err)?;
+    displaced::check(shared).await;
     let active = shared.state.borrow_mut().active().base;
     resolve_age(shared, active, check).await;
     let flush = {

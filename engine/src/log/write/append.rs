@@ -6,7 +6,7 @@
 
 use std::rc::Rc;
 
-use super::{journal, periodic_check, producer_limit, recycle, writer};
+use super::{displaced, journal, periodic_check, producer_limit, recycle, writer};
 use crate::{
     batch::{EndMarker, Header, TimestampType},
     error::Error,
@@ -74,6 +74,7 @@ pub(crate) fn append<E: Env>(
     if let Some(error) = shared.volume.health().failure() {
         return Err(AppendError::Failed(error));
     }
+    displaced::check_idle(shared).map_err(AppendError::Failed)?;
     assert!(epoch.0 >= 0, "who appends has a leader epoch");
     let mut header = *header;
     header.partition_leader_epoch = epoch;

@@ -4,7 +4,7 @@
 
 use std::{io, rc::Rc};
 
-use super::{checkpoint, flush, journal, recovery_point, seal};
+use super::{checkpoint, displaced, flush, journal, recovery_point, seal};
 use crate::{
     error::{Error, Kind, Result},
     io::{DiskFile, Env},
@@ -116,6 +116,7 @@ async fn drain<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
         .await;
     // The caller may truncate or move the files next.
     let _is_the_failure_of_the_disk = journal::leave(shared).await;
+    displaced::check_until_closed(shared).await;
     shared.failure().map_or(Ok(()), Err)
 }
 

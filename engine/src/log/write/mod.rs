@@ -9,6 +9,7 @@
 pub(crate) mod append;
 pub(crate) mod checkpoint;
 pub(crate) mod close;
+pub(crate) mod displaced;
 pub(crate) mod flush;
 pub(crate) mod journal;
 pub(crate) mod out_of_space;

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use super::{checkpoint, flush, journal, recovery_point};
+use super::{checkpoint, displaced, flush, journal, recovery_point};
 use crate::{
     error::Error,
     io::Env,
@@ -48,7 +48,8 @@ async fn run<E: Env>(volume: Volume<E>) {
     let (env, queue) = (volume.env(), volume.periodic_checks());
     loop {
         env.sleep(Duration::from_millis(PERIODIC_CHECK_INTERVAL_MS)).await;
-        let logs = queue.begin_round();
+        let mut logs = queue.begin_round();
+        displaced::check_volume(&volume, logs.make_contiguous()).await;
         let (mut waiting, mut served) = (Vec::new(), Vec::new());
         let mut syncs_left = PERIODIC_CHECK_SYNCS_PER_ROUND;
         for log in logs.iter().filter_map(Weak::upgrade) {

@@ -11,7 +11,7 @@
 
 use std::{io, rc::Rc};
 
-use super::{checkpoint, out_of_space, recycle, seal};
+use super::{checkpoint, displaced, out_of_space, recycle, seal};
 use crate::{
     error::Error,
     io::{Disk, DiskFile, Env, OpenMode, health::SpaceClaim},
@@ -130,6 +130,7 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
         Some(file) => (file, false),
         None => {
             seal::caught_up(shared, base).await;
+            displaced::claim_name(shared, base).await?;
             if recycle::reuse(shared, base).await? {
                 return Ok(());
             }

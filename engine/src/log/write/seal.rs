@@ -9,7 +9,7 @@
 
 use std::{io, rc::Rc};
 
-use super::checkpoint;
+use super::{checkpoint, displaced};
 use crate::{
     error::Error,
     io::{Disk, DiskFile, Env, OpenMode},
@@ -80,6 +80,10 @@ async fn seal_complete<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
     loop {
         let next = next_complete(&shared.state.borrow());
         let Some(base) = next else { return Ok(()) };
+        displaced::check_until_closed(shared).await;
+        if shared.state.borrow().status.has_failed() {
+            return Ok(());
+        }
         seal(shared, base).await?;
         shared.state.borrow_mut().tasks.sealer.set_sealed_below(base);
         shared.changed.notify();

@@ -27,6 +27,11 @@ impl PeriodicCheck {
         now_ms.saturating_sub(self.last_append_ms) >= TAIL_IDLE_MS
     }
 
+    /// Whether the log gets periodic checks.
+    pub(crate) fn is_queued(&self) -> bool {
+        self.is_queued
+    }
+
     /// Returns whether the caller must add the log to the volume's queue.
     pub(crate) fn try_enqueue(&mut self) -> bool {
         !std::mem::replace(&mut self.is_queued, true)

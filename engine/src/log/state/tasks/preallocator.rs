@@ -38,6 +38,8 @@ pub(crate) enum Need {
 pub(crate) struct Preallocator {
     /// The base offset of the segment that is being extended.
     segment: Option<Offset>,
+    /// The base offset of the last segment whose file name was found to be free.
+    claimed: Option<Offset>,
     step_bytes: u64,
     /// When the previous step was planned, and where the log ended then.
     planned_ms: i64,
@@ -54,6 +56,7 @@ impl Preallocator {
     pub(super) fn new(position: u64) -> Self {
         Self {
             segment: None,
+            claimed: None,
             step_bytes: PREALLOCATE_STEP_MIN_BYTES,
             planned_ms: i64::MIN / 2,
             planned_position: position,
@@ -68,6 +71,11 @@ impl Preallocator {
     pub(crate) fn start(&mut self, base: Offset) {
         assert!(self.segment.is_none(), "one step runs at a time");
         self.segment = Some(base);
+    }
+
+    /// Returns whether this is the first attempt to create the file of the segment at `base`.
+    pub(crate) fn claim_name(&mut self, base: Offset) -> bool {
+        self.claimed.replace(base) != Some(base)
     }
 
     /// Ends the step, successful or not.

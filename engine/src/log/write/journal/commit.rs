@@ -20,6 +20,7 @@ use crate::{
     },
     log::{
         format::{
+            files::ignore_missing,
             in_memory,
             journal::{Entry, HEADER_BYTES, Header, RECORD_OVERHEAD_BYTES, entry_bytes},
         },
@@ -158,7 +159,7 @@ impl<E: Env> Committer<E> {
         }
         recovery::journal::remove_manifests(self.volume.disk(), &self.manifest).await?;
         for file in &self.files {
-            recovery::journal::remove(self.volume.disk(), &file.path).await?;
+            ignore_missing(recovery::journal::remove(self.volume.disk(), &file.path).await)?;
         }
         Ok(())
     }
