@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, io, path::Path};
 
-use super::swap;
+use super::{superseded, swap};
 use crate::{
     io::{Disk, DiskFile, Env},
     limits::{DIRECT_ALIGNMENT_BYTES, NAMES_PARSED_IN_PLACE, SMALL_FILE_CAP_BYTES},
@@ -44,6 +44,8 @@ pub(crate) struct Names {
     pub(crate) swaps: Vec<Offset>,
     /// What is left of cleanings that did not come to their swap.
     pub(crate) unfinished: Vec<String>,
+    /// Segments that were deleted and have come back. They are not among `logs`.
+    pub(crate) superseded: Vec<Offset>,
     has_progress: bool,
     has_checkpoint: bool,
     has_epochs: bool,
@@ -86,6 +88,16 @@ impl Names {
         names.logs.sort_unstable();
         names.snapshots.sort_unstable();
         names
+    }
+
+    fn set_superseded(&mut self, bases: Vec<Offset>) {
+        assert!(bases.is_sorted(), "they are searched");
+        self.logs.retain(|base| bases.binary_search(base).is_err());
+        for base in &bases {
+            self.seals.remove(base);
+            self.indexes.remove(base);
+        }
+        self.superseded = bases;
     }
 
     /// Bases of which there is something left but no batches: a removal that a crash interrupted.
@@ -197,7 +209,7 @@ pub(crate) async fn sort_out<E: Env>(env: &E, entries: Vec<String>) -> Names {
 pub(crate) async fn take<D: Disk>(
     disk: &D,
     dir: &Path,
-    names: Names,
+    mut names: Names,
     decode_snapshot: impl AsyncFn(Vec<u8>) -> Option<(Producers, Offset)>,
 ) -> io::Result<Inventory> {
     let found = read_checkpoint(disk, dir, &names).await?;
@@ -213,8 +225,11 @@ pub(crate) async fn take<D: Disk>(
     for base in &names.logs {
         segments.push(find_segment(disk, dir, &names, *base).await?);
     }
+    if names.swaps.is_empty() {
+        names.set_superseded(superseded::extract(&mut segments, &names, &checkpoint));
+    }
     let (producers, replay_from) =
-        read_producers(disk, dir, &names, &segments, checkpoint.log_start, decode_snapshot).await?;
+        read_producers(disk, dir, &names, &segments, &checkpoint, decode_snapshot).await?;
     let is_ours = names.is_ours(found);
     // Where the record is lost, whatever can be read is to be read.
     let is_dense = is_ours && !record_lost;
@@ -292,13 +307,14 @@ async fn read_producers<D: Disk>(
     dir: &Path,
     names: &Names,
     segments: &[FoundSegment],
-    log_start: Offset,
+    checkpoint: &Checkpoint,
     decode_snapshot: impl AsyncFn(Vec<u8>) -> Option<(Producers, Offset)>,
 ) -> io::Result<(Producers, Offset)> {
     let ends = segments.iter().filter_map(|found| found.seal.map(|record| record.end));
     let mut boundaries: BTreeSet<Offset> =
         segments.iter().map(|found| found.base).chain(ends).collect();
-    if segments.is_empty() {
+    let Checkpoint { log_start, durable_end, .. } = *checkpoint;
+    if segments.last().is_none_or(|last| last.base < log_start && log_start >= durable_end) {
         // Retention has taken everything: the log goes on where it starts.
         boundaries.insert(log_start);
     }

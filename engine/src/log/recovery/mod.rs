@@ -20,6 +20,7 @@ pub(crate) mod journal;
 pub(crate) mod reindex;
 mod replica;
 mod set_aside;
+mod superseded;
 pub(crate) mod swap;
 mod torn_tail;
 pub(crate) mod witness;
@@ -424,7 +425,14 @@ impl<E: Env> Recovery<'_, E> {
             // Not there is one whose name is not of ours.
             ignore_missing(self.disk.remove_file(&self.dir.join(name)).await)?;
         }
-        for base in names.orphans() {
+        if let count @ 1.. = names.superseded.len() {
+            let dir = self.dir.display();
+            crate::notice!(
+                "millrace: {dir}: removing {count} segment(s) that retention or compaction had \
+                 already deleted"
+            );
+        }
+        for base in names.orphans().chain(names.superseded.iter().copied()) {
             files::remove_segment_files(self.disk, self.dir, base).await?;
         }
         self.yield_if_many(segments.len()).await;
