@@ -21,6 +21,9 @@ pub(crate) use self::tier::{Tier, TierId, TierState};
 pub use self::tier::{TierProblem, TierStatus};
 pub use election::ElectionWait;
 
+/// A log directory has this file once it has been online in a cluster.
+pub(crate) const RUN_FILE_NAME: &str = "millrace.run";
+
 /// A map whose keys no client chooses freely, such as the IDs of partitions that exist. Its hash is
 /// fast and has no random key, so that a simulation is repeatable.
 pub(crate) type IdMap<K, V> = rustc_hash::FxHashMap<K, V>;

@@ -8,9 +8,7 @@ use std::{io, path::Path};
 
 use super::files::ignore_missing;
 use crate::io::{Disk, DiskFile, OpenMode};
-
-/// A log directory has this file once it has been online in a cluster.
-pub(crate) const RUN_FILE_NAME: &str = "millrace.run";
+pub(crate) use crate::types::RUN_FILE_NAME;
 
 /// Which records may be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

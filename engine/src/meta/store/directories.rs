@@ -12,16 +12,16 @@ use super::{
     partition_metadata::{self, IdMatch},
 };
 use crate::{
-    config::BrokerConfig,
+    config::{BrokerConfig, Founding, Mode},
     error::{Error, Kind, Result},
-    io::health::DiskHealth,
+    io::{file::plain::files, health::DiskHealth},
     limits,
     meta::{
         image::Image,
         records::record::{Directory, MetaRecord},
         store,
     },
-    types::{NodeId, TopicId, uuid_text},
+    types::{NodeId, RUN_FILE_NAME, TopicId, uuid_text},
 };
 
 /// The directories of a started node.
@@ -35,12 +35,31 @@ pub(in crate::meta) struct Directories {
 
 /// The identity file is written after the metadata log holds the node's identity. An identity file
 /// without a log therefore means that the log is lost or elsewhere. A new log would give the
-/// existing topics new IDs.
-pub(super) fn refuse_lost_log(dirs: &[PathBuf], found: &[Option<Identity>]) -> Result<()> {
-    let Some(at) = found.iter().position(Option::is_some) else { return Ok(()) };
+/// topics of a single node new IDs. A cluster member gets its topics from the quorum, so the ID of
+/// its cluster is returned for a new log. The result is `None` if all directories are new.
+pub(super) fn check_lost_log(
+    broker: &BrokerConfig,
+    found: &[Option<Identity>],
+) -> Result<Option<String>> {
+    let dirs = &broker.log_dirs;
+    let Some(at) = found.iter().position(Option::is_some) else { return Ok(None) };
+    let cluster_id = &found[at].as_ref().expect("it was just found").cluster_id;
+    let is_own = |it: &Identity| Some(it.node_id) == broker.node_id && it.cluster_id == *cluster_id;
+    let has_peers = broker.mode(Some(&Founding::Unanimous)) == Mode::Member
+        && broker.member().is_ok_and(|it| !it.lists_only_itself());
+    // This file also keeps the node from founding a second cluster.
+    let was_member = dirs.iter().any(|it| files().exists(&it.join(RUN_FILE_NAME)).unwrap_or(false));
+    let is_elsewhere = dirs[1..].iter().any(|dir| store::Store::exists(dir).unwrap_or(true));
+    if was_member && has_peers && !is_elsewhere && found.iter().flatten().all(is_own) {
+        return Ok(Some(cluster_id.clone()));
+    }
+    let otherwise = match was_member {
+        true => "start the node with its own node.id and with the other voters in its settings",
+        false => "restore it from a backup",
+    };
     let message = format!(
         "{} belongs to a node, but there is no metadata log in {}; list the directory with the \
-         metadata log first in log.dirs, or restore it from a backup",
+         metadata log first in log.dirs, or {otherwise}",
         dirs[at].display(),
         dirs[0].display()
     );

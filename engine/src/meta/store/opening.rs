@@ -14,7 +14,10 @@ use crate::{
     io::{file::EssentialFile, health::DiskHealth},
     meta::{
         image::state::State,
-        records::{levels::FORMAT_LEVEL, record::MetaRecord},
+        records::{
+            levels::{CLUSTER_FORMAT_LEVEL, FORMAT_LEVEL},
+            record::MetaRecord,
+        },
         store,
     },
     types::{NodeId, uuid_text},
@@ -87,16 +90,24 @@ pub(in crate::meta) fn open_or_begin(
     let mut store = match Store::exists(first)? {
         true => Store::open(first, health, &mut state)?,
         false => {
-            directories::refuse_lost_log(&dirs, &found)?;
-            if new.is_none() {
+            if directories::check_lost_log(&broker, &found)?.is_none() && new.is_none() {
                 return Ok(None);
             }
             Store::create(first, health)?
         }
     };
     if state.image().version() == 0 {
-        directories::refuse_lost_log(&dirs, &found)?;
-        let Some((cluster_id, level, first)) = new else { return Ok(None) };
+        let former_cluster = directories::check_lost_log(&broker, &found)?;
+        if let Some(id) = &former_cluster {
+            crate::notice!(
+                "millrace: {} has no metadata log; this node copies the metadata of cluster {id} \
+                 from the other nodes, and keeps the partitions that it has",
+                first.display()
+            );
+        }
+        let rejoining =
+            former_cluster.as_deref().map(|id| (Some(id), CLUSTER_FORMAT_LEVEL, &[][..]));
+        let Some((cluster_id, level, first)) = rejoining.or(new) else { return Ok(None) };
         let cluster_id = cluster_id.map_or_else(new_cluster_id, |id| Ok(id.to_owned()))?;
         let identity =
             MetaRecord::Identity { cluster_id, node_id: broker.node_id.unwrap_or(FIRST_NODE_ID) };
