@@ -58,10 +58,11 @@ fn assert_refuses(broker: &mut Broker, reason: &str) {
 }
 
 #[test]
-fn a_missing_segment_is_not_taken_for_retention_or_compaction() {
-    for (policy, base) in [("delete", 0), ("compact", 1)] {
-        let (mut broker, dir) = filled(policy);
-        remove(&dir, &format!("{base:020}."));
+fn a_missing_segment_is_not_taken_for_compaction() {
+    for bases in [&[1][..], &[0, 2]] {
+        let (mut broker, dir) = filled("compact");
+        bases.iter().for_each(|base| remove(&dir, &format!("{base:020}.")));
+        let base = bases.last().expect("there is one");
         assert_refuses(&mut broker, &format!("the segment with offset {base} is missing"));
         assert_eq!(run(&["log", "verify", &dir.to_string_lossy()], "").status.code(), Some(1));
         remove(&dir, "durable-end");
@@ -69,6 +70,21 @@ fn a_missing_segment_is_not_taken_for_retention_or_compaction() {
         done(&broker, &["produce", "--topic", "t", "--property", "parse.key=true"], "k\tv\n");
         assert_eq!(connect(&broker).end_offset("t", 0).expect("served"), 5);
     }
+}
+
+#[test]
+fn a_log_goes_on_without_its_first_segment_and_takes_it_back() {
+    let (mut broker, dir) = filled("delete");
+    let (first, away) = (dir.join(format!("{:020}.log", 0)), dir.with_file_name("away"));
+    fs::rename(&first, &away).expect("moved");
+    broker.restart();
+    assert_eq!(connect(&broker).produce("t", 0, b"new").expect("acknowledged"), 4);
+    broker.stop(Signal::Terminate);
+    assert!(broker.log().contains("the offsets 0 to 0 are missing"), "{}", broker.log());
+    assert_eq!(run(&["log", "verify", &dir.to_string_lossy()], "").status.code(), Some(1));
+    fs::rename(&away, &first).expect("moved back");
+    broker.restart();
+    assert!(connect(&broker).fetch("t", 0, 0).expect("served").len() > 600_000);
 }
 
 #[test]

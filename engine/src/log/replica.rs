@@ -114,6 +114,17 @@ impl<E: Env> Log<E> {
         !self.shared.state.borrow().status.has_inferred_start()
     }
 
+    /// The offsets before the log start whose segments are gone without a deletion.
+    pub(crate) fn missing_start(&self) -> Option<Range<Offset>> {
+        self.shared.state.borrow().missing_start()
+    }
+
+    /// Lets the missing records below `start` count as deleted. The next checkpoint stores that.
+    pub(crate) fn give_up_below(&self, start: Offset) {
+        assert!(start <= self.offsets().log_start(), "this log has none of these records");
+        self.shared.state.borrow_mut().tasks.retention.request_start(start);
+    }
+
     /// Whether recovery left a valid log that may lack acknowledged records at its end.
     pub(crate) fn is_suspect(&self) -> bool {
         self.shared.state.borrow().status.is_suspect()

@@ -29,7 +29,7 @@ use crate::{
         producers::{Producers, aborted::AbortedIndex},
         recovery::{
             inventory::{FoundSegment, Inventory},
-            witness::missing_segment,
+            witness::{missing_segment, missing_start},
         },
     },
     types::Offset,
@@ -94,7 +94,8 @@ async fn pass(disk: &impl Disk, dir: &Path) -> io::Result<Verified> {
         segments.push(found.base..pass.seen.stats.log_end);
     }
     if pass.seen.damage.is_empty() && !pass.is_amid_a_swap() {
-        if let Some(base) = missing_segment(inventory, &segments) {
+        let start = missing_start(inventory).map(|it| it.start);
+        if let Some(base) = start.or_else(|| missing_segment(inventory, &segments)) {
             pass.report_corrupt(dir, format!("the segment with offset {base} is missing"), REMEDY);
         } else if inventory.names.is_only_remains() {
             pass.report_corrupt(dir, "all segments are missing", REMEDY);

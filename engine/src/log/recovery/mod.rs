@@ -9,8 +9,9 @@
 //! - Before the known durable end it is corruption. No file is changed, the corruption is reported,
 //!   and the log is read-only.
 //!
-//! A missing segment is corruption too. A replica also looks for signs that a batch is not torn. It
-//! stores a loss marker before it truncates what may have been acknowledged.
+//! A missing segment is corruption too, unless only the oldest ones are missing. A replica also
+//! looks for signs that a batch is not torn. It stores a loss marker before it truncates what may
+//! have been acknowledged.
 //!
 //! If only zeros follow the last batch, they stay in the file, because freeing blocks can take
 //! milliseconds. They do not count as preallocated, so appends prepare that space again.
@@ -160,8 +161,14 @@ impl<E: Env> Recovery<'_, E> {
         self.check_replica(&mut inventory, &segments, durable).await?;
         let last = segments.back().map(|last| last.base);
         let stale = stale_contents.into_iter().rfind(|(base, _)| Some(*base) == last);
-        self.build(inventory, segments, durable, stale.map_or(StaleContents::Zeros, |it| it.1))
-            .await
+        let stale = stale.map_or(StaleContents::Zeros, |it| it.1);
+        let missing = witness::missing_start(&inventory);
+        let mut state = self.build(inventory, segments, durable, stale).await?;
+        if let Some(missing) = missing.filter(|_| !state.status.is_corrupt()) {
+            witness::report_missing_start(self.dir, &missing);
+            state.status.set_missing_start(missing.start..state.offsets.log_start());
+        }
+        Ok(state)
     }
 
     async fn read_segments(

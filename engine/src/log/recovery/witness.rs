@@ -17,18 +17,28 @@ use crate::{
     types::Offset,
 };
 
-/// The base of a segment before the last one whose file is gone without a deletion.
+/// The offsets before the first segment whose files are gone without a deletion.
+pub(crate) fn missing_start(inventory: &Inventory) -> Option<Range<Offset>> {
+    let (record, names) = (&inventory.checkpoint, &inventory.names);
+    let (start, first) = (record.log_start, *names.logs.first()?);
+    let is_start_exact = record.between_segments.is_some() && !names.has_outdated_start;
+    // A replica stores its log start before it deletes a segment, and its gap limit before it
+    // leaves a gap.
+    let gap = (!inventory.dense_from.continues(start, first)).then_some(start);
+    let named = record.witness.and_then(|witness| witness.first_segment.or(gap));
+    (start < first && (is_start_exact || named.is_some_and(|it| it < first)))
+        .then_some(start..first)
+}
+
+/// The base of a segment between two others whose file is gone without a deletion.
 /// `segments` are the offsets of those that are there.
 pub(crate) fn missing_segment(inventory: &Inventory, segments: &[Range<Offset>]) -> Option<Offset> {
     missing_by_names(inventory).or_else(|| missing_by_offsets(inventory, segments))
 }
 
 fn missing_by_offsets(inventory: &Inventory, segments: &[Range<Offset>]) -> Option<Offset> {
-    let (record, names) = (&inventory.checkpoint, &inventory.names);
-    let (allowed, first) = (record.between_segments?, *names.logs.first()?);
-    if record.log_start < first && !names.has_outdated_start {
-        return Some(record.log_start);
-    }
+    let record = &inventory.checkpoint;
+    let allowed = record.between_segments?;
     let gaps = segments.windows(2).map(|pair| pair[0].end..pair[1].start);
     // Elsewhere no gap is legal, and the scan finds it.
     let compacted = record.log_start.plus(1)..=record.dense_from;
@@ -39,20 +49,26 @@ fn missing_by_offsets(inventory: &Inventory, segments: &[Range<Offset>]) -> Opti
 }
 
 fn missing_by_names(inventory: &Inventory) -> Option<Offset> {
-    let (witness, names) = (inventory.checkpoint.witness?, &inventory.names);
+    let names = inventory.checkpoint.witness.map(|_| &inventory.names)?;
     let (first, last) = (*names.logs.first()?, *names.logs.last()?);
     assert!(first <= last, "the names are sorted");
-    let start = inventory.checkpoint.log_start;
-    // A replica stores its log start before it deletes a segment, and its gap limit before it
-    // leaves a gap.
-    let gap = (!inventory.dense_from.continues(start, first)).then_some(start);
-    let lacks_start = |base: &Offset| *base < first && start < first;
     // Between compacted segments a gap is legal, so only the segment's other files show it.
     let is_lost = |base: &Offset| {
         let renamed = file_name(*base, LOG_SUFFIX) + DELETED_SUFFIX;
         (first..last).contains(base) && !names.deleted.contains(&renamed)
     };
-    witness.first_segment.or(gap).filter(lacks_start).or_else(|| names.orphans().find(is_lost))
+    names.orphans().find(is_lost)
+}
+
+/// Tells the operator that the log in `dir` starts after the `missing` offsets.
+pub(super) fn report_missing_start(dir: &Path, missing: &Range<Offset>) {
+    let (dir, first, last) = (dir.display(), missing.start, missing.end.plus(-1));
+    assert!(first <= last, "an offset is missing");
+    crate::notice!(
+        error: "millrace: {dir}: the segments with the offsets {first} to {last} are missing; \
+         unless another replica has them, the partition goes on without these records; to delete \
+         old records, use `millrace topics delete-records`"
+    );
 }
 
 /// Whether the file of the newest segment is gone from a log that ends at `log_end`.

@@ -136,6 +136,19 @@ impl<E: Env> State<E> {
         self.segments.range(first.min(active)..active).find(|segment| !segment.is_sealed())
     }
 
+    /// The offsets before the log start whose segments are gone, although neither retention nor a
+    /// request has deleted them so far.
+    pub(crate) fn missing_start(&self) -> Option<Range<Offset>> {
+        let found = self.status.missing_start()?;
+        let start = found.start.max(self.tasks.retention.requested_start());
+        (start < found.end && self.offsets.log_start() == found.end).then_some(start..found.end)
+    }
+
+    /// The log start for the `durable-end` file, from which a restart learns what is missing.
+    pub(crate) fn recorded_start(&self) -> Offset {
+        self.missing_start().map_or(self.offsets.log_start(), |missing| missing.start)
+    }
+
     /// Bytes appended but not with the device yet.
     pub(crate) fn unwritten_bytes(&self) -> u64 {
         self.tail.end() - self.writer.position()

@@ -3,7 +3,9 @@
 //! Every change here is final for this process. A log that is only out of space recovers, so that
 //! state is kept in [`super::tasks::out_of_space`].
 
-use crate::error::Error;
+use std::ops::Range;
+
+use crate::{error::Error, types::Offset};
 
 #[derive(Default)]
 enum Mode {
@@ -24,6 +26,7 @@ pub(crate) struct Status {
     deleted: bool,
     is_suspect: bool,
     has_inferred_start: bool,
+    missing_start: Option<Range<Offset>>,
     /// The number of live [`super::PathGuard`]s.
     path_users: usize,
 }
@@ -87,6 +90,17 @@ impl Status {
     /// See [`Status::mark_inferred_start`].
     pub(crate) fn has_inferred_start(&self) -> bool {
         self.has_inferred_start
+    }
+
+    /// Notes the offsets whose segments recovery has missed before the first one.
+    pub(crate) fn set_missing_start(&mut self, missing: Range<Offset>) {
+        assert!(self.is_open(), "recovery runs before the log is used");
+        self.missing_start = Some(missing);
+    }
+
+    /// See [`Status::set_missing_start`].
+    pub(super) fn missing_start(&self) -> Option<&Range<Offset>> {
+        self.missing_start.as_ref()
     }
 
     /// Records a failure. Returns whether it is the first, which is the only one kept.

@@ -161,6 +161,9 @@ fn a_crash_in_the_middle_of_writes_is_not_taken_for_damage() {
 fn contents(sim: Sim, after: Interruption) -> Option<(Vec<u8>, Vec<Option<Offset>>)> {
     let world = start(sim, after);
     let (log, _) = world.try_open(&small_segments()).ok()?;
+    if log.missing_start().is_some() {
+        return None;
+    }
     if log.is_corrupt() || log.is_suspect() {
         assert!(log.is_corrupt() || marker(&world) == Some(LossMarker::Any));
         return None;
@@ -360,5 +363,6 @@ fn a_move_off_a_disk_too_full_for_retention_is_not_taken_for_a_missing_segment()
         transfer.complete().await.expect("copied");
         Log::open(env, volume, log.shared.pool.clone(), dir, settings).await.expect("opened")
     });
+    assert_eq!(copy.missing_start(), None);
     assert!(!copy.is_corrupt() && copy.offsets().log_start() > Offset(0));
 }

@@ -122,13 +122,13 @@ pub(crate) fn next_record<E: Env>(shared: &Shared<E>, state: &State<E>) -> Check
     Checkpoint {
         sequence: state.tasks.checkpointer.sequence() + 1,
         durable_end: state.offsets.durable_end(),
-        log_start: state.offsets.log_start(),
+        log_start: state.recorded_start(),
         dense_from: state.dense_from,
         high_watermark: state.offsets.durable_commit(),
         witness: shared.volume.interruption().map(|_| witness(state)),
         between_segments: Some(between_segments(state)),
         requested_start: Some(state.tasks.retention.requested_start())
-            .filter(|start| *start < state.offsets.log_start()),
+            .filter(|start| *start < state.recorded_start()),
     }
 }
 
@@ -150,7 +150,7 @@ fn witness<E: Env>(state: &State<E>) -> Witness {
         epochs_checksum: state
             .epochs
             .entries()
-            .checksum(offsets.log_start()..offsets.durable_end()),
+            .checksum(state.recorded_start()..offsets.durable_end()),
     }
 }
 

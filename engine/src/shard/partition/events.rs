@@ -17,7 +17,7 @@ use crate::{
 /// What is wrong with a replica. A later kind outweighs an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::shard) enum FaultKind {
-    /// The log is valid, but may have lost its end.
+    /// The log is valid, but may have lost its end, or lacks its start.
     Stale,
     /// The log is valid, but recovery has dropped corrupt records that may have been acknowledged.
     Truncated,

@@ -300,6 +300,14 @@ impl<E: Env> Downstream<E> {
             }
         };
         let replicator = self.shard.replicator();
+        if !replicator.missing_starts.admits(
+            &replicator.image(),
+            &partition,
+            (node, &follower),
+            verdict,
+        ) {
+            return false;
+        }
         if let Some(LeaderEpoch(epoch)) = replicator.proofs.in_sync_since(partition.id)
             && replicator.image().protocol_level() >= IN_SYNC_SINCE_LEVEL
         {

@@ -260,6 +260,12 @@ impl<E: Env> Faults<E> {
         if log.may_have_lost_its_end() {
             let kind = if log.is_corrupt() { FaultKind::Damaged } else { FaultKind::Offline };
             self.raise(partition.id, kind);
+        } else if log.missing_start().is_some() {
+            let image = self.image.get();
+            let (state, own) = (hosted(&image, partition.id), image.node_id());
+            if state.is_some_and(|it| it.is_electable(own) && !it.depends_on(own)) {
+                self.raise(partition.id, FaultKind::Stale);
+            }
         }
     }
 

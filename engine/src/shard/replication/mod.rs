@@ -7,6 +7,7 @@
 //! - `throttles`: the rates at which followers that are not in sync are fed.
 //! - `faults`: replicas that must not be elected, until the controller knows.
 //! - `vitals`: the signs by which the control thread sees that this shard makes progress.
+//! - `missing_start`: replicas whose oldest segments were removed by hand.
 //! - `log_reports`: what the controller is told about partitions without a leader.
 //! - `tail_checks`: the read that verifies a replica's uncommitted records before such a report.
 //! - `proofs`: whether a follower deletes the records that it drops, or sets them aside.
@@ -23,6 +24,7 @@ mod downstream;
 pub(super) mod faults;
 mod feed;
 mod log_reports;
+mod missing_start;
 mod proofs;
 mod refusals;
 pub(super) mod repair;
@@ -46,6 +48,7 @@ use self::{
     downstream::Downstream,
     faults::Faults,
     log_reports::LogReports,
+    missing_start::MissingStarts,
     proofs::Proofs,
     refusals::Refusals,
     repair::{RepairKind, Repairs},
@@ -162,6 +165,7 @@ pub(super) struct Replicator<E: Env> {
     last_session: Cell<u64>,
     faults: Rc<Faults<E>>,
     log_reports: LogReports,
+    missing_starts: MissingStarts,
     tail_checks: Rc<TailChecks<E>>,
     proofs: Rc<Proofs>,
     refusals: Refusals<E>,
@@ -198,6 +202,7 @@ impl<E: Env> Replicator<E> {
             last_session: Cell::new(0),
             faults,
             log_reports: LogReports::default(),
+            missing_starts: MissingStarts::default(),
             tail_checks: Rc::new(tail_checks),
             proofs,
             refusals: Refusals::new(context.clone(), table.clone(), newest),
@@ -307,6 +312,7 @@ impl<E: Env> Shard<E> {
             replicator.fenced_ns.borrow_mut().extend(fenced.map(|node| (node, now_ns)));
             replicator.throttles.replace(Throttles::of(image));
             replicator.refusals.expire(image);
+            replicator.missing_starts.expire(image);
             replicator.proofs.expire(image);
             self.update_roles(&before, image);
         }

@@ -11,7 +11,7 @@ use std::{
     rc::{Rc, Weak},
 };
 
-use super::{repair::RepairKind, upstream::Upstream};
+use super::{missing_start::compare_with_leader, repair::RepairKind, upstream::Upstream};
 use crate::{
     batch::{HEADER_BYTES, Header},
     error::Kind,
@@ -155,6 +155,8 @@ impl<E: Env> Subscription<E> {
             }));
         }
         (self.phase.get() == Phase::Copying).then(|| self.adopt_start(shard, &partition))?;
+        // It must not join the ISR before its start has been compared with the leader's.
+        log.missing_start().is_none().then_some(())?;
         let report = (offsets.ack_end(), self.stored_start.get().unwrap_or(offsets.log_start()));
         assert!(report.0 <= offsets.log_end(), "only the log is acknowledged");
         let is_news = self.reported.replace(Some(report)) != Some(report);
@@ -205,6 +207,9 @@ impl<E: Env> Subscription<E> {
             }
             ToFollower::Records { high_watermark, log_start, .. } => {
                 self.unappended.borrow_mut().push_back(batches);
+                if compare_with_leader(&shard.replicator().faults, &partition, Offset(log_start)) {
+                    self.request_turn();
+                }
                 self.append_waiting(shard);
                 // What waits must not keep the shared receive buffers.
                 self.unappended.borrow_mut().back_mut().into_iter().for_each(copy_out);

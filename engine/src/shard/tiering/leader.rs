@@ -1,6 +1,6 @@
 //! The task of a tiered partition's leader. It writes the manifest, one step at a time.
 
-use std::{cell::Cell, rc::Rc, time::Duration};
+use std::{cell::Cell, ops::Range, rc::Rc, time::Duration};
 
 use super::{
     agreement,
@@ -172,6 +172,12 @@ impl<E: Env> Leader<E> {
         let manifest = self.claim.as_ref().expect("a step has a term").manifest().clone();
         assert!(!self.worker.is_read_only(), "a drill claims nothing");
         self.check_gap(partition, &manifest, false)?;
+        let has_more = |missing: Range<Offset>| manifest.start() < missing.end.min(manifest.end());
+        if self.remote.tier().is_backup && partition.log().missing_start().is_some_and(has_more) {
+            let text = "its oldest segments are missing, and the backup keeps their records; see \
+                        \"Missing files\" in docs/reference/failures.md";
+            return Err(Error::new(Kind::Invalid, text));
+        }
         let (claim, is_backup) =
             (self.claim.as_mut().expect("the term goes on"), self.remote.tier().is_backup);
         let Some(settings) = partition.tier().retention().settings() else { return Ok(false) };
