@@ -6,6 +6,7 @@
 mod election;
 #[doc(hidden)]
 pub mod lean;
+mod log_fault;
 mod mirror;
 pub(crate) mod owner;
 mod set_aside;
@@ -14,6 +15,7 @@ mod tier;
 
 use std::fmt;
 
+pub use self::log_fault::LogFault;
 pub use self::mirror::{Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState};
 pub use self::set_aside::SetAsideUsage;
 pub use self::stalled_queue::StalledQueue;

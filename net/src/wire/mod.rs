@@ -24,6 +24,7 @@ mod grouped;
 mod header;
 mod invalid;
 mod list;
+pub(crate) mod log_faults;
 mod message;
 pub mod mirror;
 pub mod produce;

@@ -8,11 +8,12 @@ use std::path::Path;
 pub use crate::released::shard::{Query, QueryResponse};
 pub use crate::shard::values::query::OpenLog;
 use crate::{
+    error::Kind,
     io::{Disk, Env, Space},
     log::ActiveProducer,
     metrics::DiskMetrics,
     shard::{Shard, failure::Failure, requests::Request, sync::join::Join},
-    types::{ShardId, TopicPartition},
+    types::{LogFault, ShardId, TopicPartition},
 };
 
 impl<E: Env> Shard<E> {
@@ -67,6 +68,41 @@ impl<E: Env> Shard<E> {
             DiskMetrics::new(&directory.path, self.id(), meter, health.clone())
         });
         metrics.collect()
+    }
+}
+
+/// The faulty logs of all shards, without those in failed log directories.
+pub async fn faulty_logs<E: Env>(shard: &Shard<E>) -> Vec<(TopicPartition, LogFault)> {
+    let mut all = Vec::new();
+    for id in (0..shard.count()).map(ShardId) {
+        all.extend(shard.ask(id, FaultyLogs).await.unwrap_or_default());
+    }
+    all
+}
+
+struct FaultyLogs;
+
+impl<E: Env> Request<E> for FaultyLogs {
+    type Response = Vec<(TopicPartition, LogFault)>;
+
+    async fn serve(self, shard: Shard<E>) -> Self::Response {
+        let (image, mut found) = (shard.image(), Vec::new());
+        for partition in shard.inner.partitions.all() {
+            let (id, log) = (partition.id, partition.log());
+            let state = image.topic_by_id(id.topic).and_then(|it| it.partition(id.partition));
+            let has_followers = partition.leads() && state.is_some_and(|it| it.replicas.len() > 1);
+            let fault = match log.failure().map(|it| it.kind()) {
+                _ if shard.log_directories()[partition.directory()].has_failed() => continue,
+                // It is being deleted, moved or truncated.
+                Some(Kind::NotOwner) => continue,
+                _ if log.is_corrupt() => LogFault::Corrupt,
+                _ if log.may_have_lost_its_end() => LogFault::Failed,
+                _ if has_followers && log.missing_start().is_some() => LogFault::StartMissing,
+                _ => continue,
+            };
+            found.push((id, fault));
+        }
+        found
     }
 }
 

@@ -69,7 +69,7 @@ impl<E: Env> Shard<E> {
             end: offsets.log_end(),
             open_transactions: log.open_transactions(),
             stable_lag: offsets.high_watermark().distance_from(offsets.last_stable_offset()),
-            has_failed: log.failure().is_some(),
+            has_failed: log.failure().is_some() || log.is_corrupt(),
         })
     }
 }

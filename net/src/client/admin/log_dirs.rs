@@ -1,6 +1,6 @@
 //! What lies where on the brokers' disks (KIP-113), and how much room there is (KIP-827).
 
-use millrace_engine::types::{SetAsideUsage, StalledQueue, TierStatus};
+use millrace_engine::types::{LogFault, SetAsideUsage, StalledQueue, TierStatus};
 
 use super::{Admin, checked, missing, records::leader_of};
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
             DescribeLogDirsTopic,
         },
     },
-    wire::{clocks, queues, set_aside, tier_status},
+    wire::{clocks, log_faults, queues, set_aside, tier_status},
 };
 
 /// One directory of a broker's `log.dirs`.
@@ -127,6 +127,29 @@ impl Admin {
             let response = links.call_node(node_id, &request, deadline)?;
             checked(response.error_code, None)?;
             Ok(queues::decode_stalls(&response.unknown_tagged_fields))
+        })
+    }
+
+    /// The topic, partition and fault of each faulty log on the broker `node_id`. Kafka, and
+    /// Millrace up to 0.4.0, report none.
+    ///
+    /// # Errors
+    /// As [`Admin::set_aside_usage`].
+    pub fn faulty_logs(&mut self, node_id: i32) -> Result<Vec<(String, i32, LogFault)>> {
+        let mut request = DescribeLogDirsRequest::default();
+        request.topics = Some(Vec::new());
+        request.unknown_tagged_fields = log_faults::encode(None);
+        self.call(|links, deadline| {
+            let response = links.call_node(node_id, &request, deadline)?;
+            checked(response.error_code, None)?;
+            let mut found = Vec::new();
+            for topic in response.results.iter().flat_map(|it| &it.topics) {
+                found.extend(topic.partitions.iter().filter_map(|it| {
+                    let fault = log_faults::decode(&it.unknown_tagged_fields)?;
+                    Some((topic.name.as_str().to_owned(), it.partition_index, fault))
+                }));
+            }
+            Ok(found)
         })
     }
 

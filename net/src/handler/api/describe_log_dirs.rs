@@ -9,7 +9,10 @@ use std::{
     path::{self, Path},
 };
 
-use millrace_engine::{meta::Image, shard::query::OpenLog};
+use millrace_engine::{
+    meta::Image,
+    shard::query::{OpenLog, faulty_logs},
+};
 
 use crate::{
     handler::shared::{Broker, Peer, errors::code_of_failure, filled},
@@ -17,7 +20,7 @@ use crate::{
         DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
         DescribeLogDirsResult, DescribeLogDirsTopic,
     },
-    wire::{clocks, queues, set_aside, tier_status},
+    wire::{clocks, log_faults, queues, set_aside, tier_status},
 };
 
 /// The partitions that a request names; `None` for all.
@@ -29,6 +32,9 @@ pub(in crate::handler) async fn describe_log_dirs(
     _version: i16,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
+    if log_faults::is_asked(&request.unknown_tagged_fields) {
+        return describe_faults(broker).await;
+    }
     let wanted: Wanted<'_> = request.topics.as_ref().map(|topics| {
         let named = topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| (topic.topic.as_str(), *partition))
@@ -82,6 +88,22 @@ pub(in crate::handler) async fn describe_log_dirs(
             queues::encode_stalls(&broker.shard.stalled_queues().await);
     }
     response
+}
+
+/// The faulty logs of this node, in one result without a directory.
+async fn describe_faults(broker: &Broker) -> DescribeLogDirsResponse {
+    let (faults, image) = (faulty_logs(&broker.shard).await, broker.image());
+    let own = faults.into_iter().filter(|(id, _)| broker.is_asked_about(*id));
+    let topics = own.filter_map(|(id, fault)| {
+        let name: &str = &image.topic_by_id(id.topic)?.name;
+        let partition = filled!(DescribeLogDirsPartition {
+            partition_index: id.partition.0,
+            unknown_tagged_fields: log_faults::encode(Some(fault)),
+        });
+        Some(filled!(DescribeLogDirsTopic { name: name.into(), partitions: vec![partition] }))
+    });
+    let result = filled!(DescribeLogDirsResult { topics: topics.collect() });
+    filled!(DescribeLogDirsResponse { results: vec![result] })
 }
 
 /// What clients know a directory by: its absolute path, as the protocol has it.

@@ -65,6 +65,7 @@ impl Diagnosis {
             diagnosis.add("clock_differs", [node], message, advice);
         }
         diagnosis.notes.extend(differences::defaults(survey));
+        diagnosis.problems.extend(super::logs::problems(survey));
         diagnosis.check_partitions(survey);
         diagnosis.check_queues(survey);
         for error in &survey.gaps {
@@ -369,7 +370,7 @@ const OF_PARTITIONS: [(&str, &str, &str); 5] = [
 ];
 
 /// `broker 1` or `brokers 1,2`.
-fn named(noun: &str, ids: &BTreeSet<i32>) -> String {
+pub fn named(noun: &str, ids: &BTreeSet<i32>) -> String {
     format!("{noun}{} {}", if ids.len() == 1 { "" } else { "s" }, list(ids))
 }
 

@@ -2,6 +2,7 @@
 
 mod diagnosis;
 mod differences;
+mod logs;
 mod survey;
 
 use std::{

@@ -7,7 +7,9 @@ use std::{
     thread,
 };
 
-use millrace_engine::types::{SetAsideUsage, StalledQueue, TierStatus, lean::LeanCollect};
+use millrace_engine::types::{
+    LogFault, SetAsideUsage, StalledQueue, TierStatus, lean::LeanCollect,
+};
 use millrace_net::client::{
     admin::{Admin, ConfigEntry, LeaderlessPartitions, LogDir, Quorum, Resource},
     config::ClientConfig,
@@ -30,6 +32,7 @@ pub struct Disks {
     pub clocks: Vec<(i32, i64)>,
     pub settings: Vec<ConfigEntry>,
     pub log_dirs: Vec<LogDir>,
+    pub faults: Vec<(String, i32, LogFault)>,
     pub set_aside: Vec<(String, SetAsideUsage)>,
     pub bucket: TierStatus,
     pub stalls: Vec<StalledQueue>,
@@ -141,13 +144,14 @@ impl Surveyor {
 
 fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
     let log_dirs = admin.log_dirs(id)?;
+    let faults = if_supported(admin.faulty_logs(id)).transpose()?.unwrap_or_default();
     let set_aside = if_supported(admin.set_aside_usage(id)).transpose()?.unwrap_or_default();
     let bucket = if_supported(admin.tier_status(id)).transpose()?.flatten().unwrap_or_default();
     let stalls = if_supported(admin.stalled_queues(id)).transpose()?.unwrap_or_default();
     let clocks = if_supported(admin.clock_differences(id)).transpose()?.unwrap_or_default();
     // They only lead to notes, and hosted services may refuse to show them.
     let settings = admin.describe_configs(&Resource::Broker(id), None).unwrap_or_default();
-    Ok(Disks { clocks, settings, log_dirs, set_aside, bucket, stalls })
+    Ok(Disks { clocks, settings, log_dirs, faults, set_aside, bucket, stalls })
 }
 
 /// A cluster that does not describe its quorum is taken to have a controller.

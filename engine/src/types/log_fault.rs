@@ -1,0 +1,13 @@
+//! A log that waits for a repair or for an operator.
+
+/// What is wrong with a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum LogFault {
+    /// Recovery has found corrupt or missing records, so the log refuses writes.
+    Corrupt,
+    /// A write has failed or a file was removed, so the log refuses writes until a restart.
+    Failed,
+    /// A leader lacks its oldest segments, and waits for a replica that may have them.
+    StartMissing,
+}
