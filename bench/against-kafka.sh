@@ -20,15 +20,18 @@
 # results in OUT, so the parts can run one at a time. The brokers' data is in OUT meanwhile. For a
 # backlog, the tables' rates and CPU time are those of the read.
 #
-# Needs jq, fio, Java, Maven, and `millrace` and `kafka` of `cargo build --release --workspace` on
-# the PATH. These variables are optional:
+# Needs jq, fio, Java, Maven, and `millrace` of `cargo build --release` on the PATH.
+# These variables are optional:
 #
 #   BROKER_BIN    the Millrace to measure, if it is not the `millrace` that generates the load
 #   EARLIER_BIN   an earlier release, which takes its turns in `maximum`, `light` and `steady`
+#   KAFKA_PORT    the first of two ports for Kafka (9892)
 #   CHECK_AIMS=1  makes the script fail if an aim is missed
 #   RUNS (5), DURATION (3 s), PREHEAT (60 s of load on a new JVM) and BACKLOG (1536MB) can be
 #   lowered for a quick check.
 set -euo pipefail
+# shellcheck source=bench/harness.sh
+source "$(dirname "$(realpath "$0")")/harness.sh"
 known='behind|maximum|light|steady|single|replicated|executor|java|hop'
 usage="usage: against-kafka.sh OUT [$known]..."
 out=${1:?$usage}
@@ -40,19 +43,13 @@ for part; do
   if [ "$part" = single ]; then parts+=(steady light maximum behind); else parts+=("$part"); fi
 done
 on_one_node='behind|maximum|light|steady'
-[[ ! ${parts[*]} =~ $on_one_node ]] || programs+=(kafka)
+[[ ! ${parts[*]} =~ $on_one_node ]] || programs+=(java)
 [[ ! ${parts[*]} =~ maximum ]] || programs+=(fio)
-for program in "${programs[@]}" ${BROKER_BIN:+"$BROKER_BIN"} ${EARLIER_BIN:+"$EARLIER_BIN"}; do
-  command -v "$program" > /dev/null || { echo "cannot find the program $program" >&2; exit 1; }
-done
-broker=$(command -v "${BROKER_BIN:-millrace}")
+require_programs "${programs[@]}" ${BROKER_BIN:+"$BROKER_BIN"} ${EARLIER_BIN:+"$EARLIER_BIN"}
+broker_bin=$(command -v "${BROKER_BIN:-millrace}")
 runs=${RUNS:-5} duration=${DURATION:-3} preheat=${PREHEAT:-60} backlog=${BACKLOG:-1536MB}
-mkdir -p "$out"
+make_work_dir "$out"
 out=$(realpath "$out")
-work=$(mktemp -d -p "$out")
-trap 'stop_brokers; rm -rf "$work"' EXIT
-declare -A address=()
-started=0
 
 fsync='Millrace with fsync' no_fsync='Millrace without fsync' earlier='earlier release with fsync'
 kafka='Kafka without fsync' disk='the disk'
@@ -63,38 +60,20 @@ one_behind='one consumer behind' four_behind='four consumers behind' fastest='ma
 slow='1,000 records/s' paced='20,000 records/s'
 steady=(--rate 20000 --linger-ms 0) saturate=(--mode saturate --batch-size 64k)
 
-# Name, command. Starts a broker, and takes its address from the line that says it is ready.
-start() {
-  local log=$work/$((started++)).log
-  : > "$log"
-  "${@:2}" &>> "$log" &
-  until address[$1]=$(grep -m1 -oP '(ready|answers) on \K127\.0\.0\.1:\d+' "$log"); do
-    kill -0 $! 2> /dev/null || { echo "$1 did not start:"; tail "$log"; exit 1; } >&2
-    sleep 0.1
-  done
-}
-
-# Name, binary, flags.
-start_millrace() {
-  start "$1" "$2" serve --listen 127.0.0.1:0 --data-dir "$work/$started" "${@:3}"
-}
-
-stop_brokers() {
-  jobs -p | xargs -r kill 2> /dev/null || true
-  wait
+remove_brokers() {
+  stop_all
   address=()
+  rm -rf "${work:?}"/*
 }
 
-# Directory, flags. A run that misses its schedule (exit code 3) is kept, and marked in the tables.
-bench() {
-  millrace bench run --out "$1" --broker-binary "$broker" "${@:2}" || [ $? = 3 ]
-}
+# Directory, flags.
+bench() { bench_run --out "$1" --broker-binary "$broker_bin" "${@:2}"; }
 
 # Broker, seconds, flags. An unmeasured load.
 warm_up() {
   [ "$2" -gt 0 ] || return 0
-  millrace bench run --out "$work/warm-up" --targets "${address[$1]}" --warmup 0 --duration "$2" \
-    "${@:3}" > /dev/null 2> "$work/warm-up.log" || [ $? = 3 ] || { cat "$work/warm-up.log" >&2; exit 1; }
+  bench_run --out "$work/warm-up" --targets "${address[$1]}" --warmup 0 --duration "$2" \
+    "${@:3}" > /dev/null 2> "$work/warm-up.log" || fail "$(cat "$work/warm-up.log")"
 }
 
 # Directory in OUT, name of the load, names of the brokers, --, flags. The result gets these names
@@ -115,20 +94,18 @@ measure() {
   mv "$work/named.json" "$result"
   millrace bench report --out "${result%/*}/report.html" "$result" > /dev/null
   tables
-  jq -e 'all(.targets[].delivery; .lost + .duplicated == 0)' "$result" > /dev/null ||
-    { echo "records were lost or duplicated; see $result" >&2; exit 1; }
+  check_delivery "$result"
 }
 
 # Starts and warms up a single node of each kind, unless an earlier part has done that.
 single_nodes() {
   [ -z "${address[$kafka]:-}" ] || return 0
-  start "$kafka" kafka start "${KAFKA_PORT:-9892}" log.dirs="$work/kafka-$started" \
-    log.{segment.delete,initial.task}.delay.ms=500
-  start_millrace "$fsync" "$broker"
-  start_millrace "$no_fsync" "$broker" --set log.flush.interval.messages=9223372036854775807
+  start_kafka "$kafka" "${KAFKA_PORT:-9892}"
+  start_millrace "$fsync" 0
+  start_millrace "$no_fsync" 0 --set log.flush.interval.messages=9223372036854775807
   millraces=("$fsync" "$no_fsync")
   if [ -n "${EARLIER_BIN:-}" ]; then
-    start_millrace "$earlier" "$EARLIER_BIN"
+    broker_bin=$EARLIER_BIN start_millrace "$earlier" 0
     millraces+=("$earlier")
   fi
   warm_up "$kafka" $((preheat / 12)) "${saturate[@]}"
@@ -144,16 +121,6 @@ behind() {
   local flags=(backlog --backlog "$backlog")
   measure behind-1 "$one_behind" "$fsync" "$kafka" -- "${flags[@]}"
   measure behind-4 "$four_behind" "$fsync" "$kafka" -- "${flags[@]}" --subscriptions 4
-}
-
-# Waits up to 30 s until the brokers have removed their deleted topics, and lets the disk finish.
-drain() {
-  local deadline=$((SECONDS + 30))
-  while ((SECONDS < deadline)) && compgen -G "$work/*/millrace-bench-*" > /dev/null; do
-    sleep 0.2
-  done
-  sync -f "$work"
-  sleep 0.5
 }
 
 # Number of runs. Each fills a new, preallocated file as a log does: direct writes of 1 MiB with 32
@@ -188,7 +155,7 @@ steady() {
 
 # The benchmark gives only Kafka its 60 s, unless PREHEAT asks for another time for both.
 replicated() {
-  address[$millrace_3]=millrace-3 address[$kafka_3]=kafka-3
+  address[$millrace_3]='millrace-3' address[$kafka_3]='kafka-3'
   measure replicated "$paced" "$millrace_3" "$kafka_3" -- \
     "${steady[@]}" --replication-factor 3 ${PREHEAT:+--preheat "$PREHEAT"}
 }
@@ -201,7 +168,7 @@ executor() {
 
 java() {
   address[$fsync]=millrace address[$kafka]=kafka
-  address[$no_fsync]=millrace+log.flush.interval.messages=9223372036854775807
+  address[$no_fsync]='millrace+log.flush.interval.messages=9223372036854775807'
   local flags=(--driver java --preheat "$preheat")
   measure java-steady 'Java, 20,000 records/s' "$fsync" "$no_fsync" "$kafka" -- \
     "${flags[@]}" "${steady[@]}"
@@ -215,7 +182,7 @@ java() {
 hop() {
   local metrics=127.0.0.1:${METRICS_PORT:-9894} round result name
   local -A seen=([$own_shard]=0 [$other_shard]=0)
-  start_millrace "$default" "$broker" --shards 2 --set "millrace.metrics.listener=$metrics"
+  start_millrace "$default" 0 --shards 2 --set "millrace.metrics.listener=$metrics"
   for ((round = 0; seen[$own_shard] < runs || seen[$other_shard] < runs; round++)); do
     ((round < 6 * runs)) || { echo "hop: one of the two cases was too rare" >&2; exit 1; }
     ((round % 2 == 0)) || : <> "/dev/tcp/${address[$default]/://}"
@@ -275,50 +242,46 @@ all_runs() {
 
 # Prints a line for each load and broker of runs.tsv: the median of each figure, then its range.
 medians() {
-  jq -Rrn '
-    def median: sort | (.[(length - 1) / 2 | floor] + .[length / 2 | floor]) / 2;
-    def figure: map(select(. != "") | tonumber)
-      | if length == 0 then ["", ""] else [(median * 1000 | round) / 1000, "\(min) to \(max)"] end;
-    [inputs | split("\t")] | .[0][5:] as $names
-    | ["load", "broker", "runs", "invalid", "on_a_busy_disk"] + $names + ($names | map(. + "_range")),
-      (.[1:] | group_by(.[:2])[] | transpose
-        | [.[0][0], .[1][0], (.[2] | length), (.[3], .[4] | map(select(. == "no")) | length)]
-          + (.[5:] | map(figure) | transpose | add))
-    | @tsv' "$out/runs.tsv"
+  local table=$out/runs.tsv names name key middles ranges middle low high
+  read -ra names < <(head -n 1 "$table" | cut -f 6-)
+  row load broker runs invalid on_a_busy_disk "${names[@]}" "${names[@]/%/_range}"
+  keys_of "$table" 2 | while IFS=$'\t' read -ra key; do
+    middles=() ranges=()
+    for name in "${names[@]}"; do
+      read -r middle low high <<< "$(spread "$table" "$name" "${key[@]}")"
+      middles+=("${middle:+$(rounded 3 "$middle")}") ranges+=("${middle:+$low to $high}")
+    done
+    row "${key[@]}" "$(values "$table" run "${key[@]}" | wc -l)" \
+      "$(count_of no "$table" valid "${key[@]}")" \
+      "$(count_of no "$table" disk_was_idle "${key[@]}")" "${middles[@]}" "${ranges[@]}"
+  done
 }
 
-# Load, column of medians.tsv, broker. Prints the median, its range and the number of invalid runs,
-# separated by tabs, or nothing if that was not measured.
-median() {
-  awk -F'\t' -v OFS='\t' -v load_name="$1" -v figure="$2" -v broker="$3" '
-    NR == 1 { for (i = 1; i <= NF; i++) at[$i] = i }
-    $1 == load_name && $2 == broker && $at[figure] != "" { print $at[figure], $at[figure "_range"], $4 }
-  ' "$out/medians.tsv"
+# Load, column of medians.tsv, broker. Prints the median, its range and the number of invalid runs
+# on a line each, or fewer lines if that was not measured.
+summary() {
+  local column
+  for column in "$2" "$2_range" invalid; do values "$out/medians.tsv" "$column" "$1" "$3"; done
 }
 
-# Load, column, broker, name of the reference, aim, the reference as `median` prints it. Prints a
-# line of ratios.tsv if both were measured.
-ratio_to() {
-  printf '%s\t%s\n' "$(median "$1" "$2" "$3")" "$6" |
-    awk -F'\t' -v OFS='\t' -v load_name="$1" -v figure="$2" -v ours="$3" -v theirs="$4" -v aim="$5" '
-      NF == 6 && $4 > 0 {
-        ratio = $1 / $4
-        split(aim, words, " ")
-        hit = words[2] == "most" ? ratio <= words[3] : ratio >= words[3]
-        print load_name, figure, ours, theirs, sprintf("%.2f", ratio), aim, aim == "" ? "" : hit ? "hit" : "miss",
-          $1 " (" $2 ")", $4 " (" $5 ")", $3, $6
-      }'
+# Load, column, broker, name of the reference, aim, summary of the reference. Prints a line of
+# ratios.tsv if both were measured.
+compare_to() {
+  local ours theirs
+  mapfile -t ours < <(summary "$1" "$2" "$3")
+  mapfile -t theirs <<< "$6"
+  [[ ${#ours[@]} = 3 && ${#theirs[@]} = 3 && ${theirs[0]} != 0 ]] || return 0
+  row "${@:1:4}" "$(judged_ratio "${ours[0]}" "${theirs[0]}" "$5")" \
+    "${ours[0]} (${ours[1]})" "${theirs[0]} (${theirs[1]})" "${ours[2]}" "${theirs[2]}"
 }
 
 # Load, column, broker, reference, aim.
-ratio() {
-  ratio_to "$1" "$2" "$3" "$4" "${5:-}" "$(median "$1" "$2" "$4")"
-}
+compare() { compare_to "${@:1:4}" "${5:-}" "$(summary "$1" "$2" "$4")"; }
 
-# Prints the lower of Kafka's maximum throughput and 0.8 of the disk's, as `median` does.
+# Prints the summary of the lower of Kafka's maximum throughput and 0.8 of the disk's.
 attainable() {
-  printf '%s\t%s\n' "$(median "$fastest" mb_per_s "$kafka")" "$(median "$fastest" mb_per_s "$disk")" |
-    awk -F'\t' -v OFS='\t' 'NF == 6 { if ($1 < 0.8 * $4) print $1, $2, $3; else print 0.8 * $4, "0.8 of " $5, $6 }'
+  { summary "$fastest" mb_per_s "$kafka"; summary "$fastest" mb_per_s "$disk"; } | paste -s |
+    awk -F'\t' -v OFS='\n' 'NF == 6 { if ($1 < 0.8 * $4) print $1, $2, $3; else print 0.8 * $4, "0.8 of " $5, $6 }'
 }
 
 ratios() {
@@ -326,41 +289,41 @@ ratios() {
   printf '%s\t' load figure ours reference ratio aim result our_median reference_median our_invalid_runs
   echo reference_invalid_runs
   for load in "$one_behind" "$four_behind"; do
-    ratio "$load" mb_per_s "$fsync" "$kafka" 'at least 1.2'
-    ratio "$load" cpu_us_per_record "$fsync" "$kafka" 'at most 0.8'
+    compare "$load" mb_per_s "$fsync" "$kafka" 'at least 1.2'
+    compare "$load" cpu_us_per_record "$fsync" "$kafka" 'at most 0.8'
     # The aim is one read of the data. The margin is for record headers, indexes and alignment.
-    ratio_to "$load" disk_reads "$fsync" 'the backlog' 'at most 1.05' $'1\t1 to 1\t0'
+    compare_to "$load" disk_reads "$fsync" 'the backlog' 'at most 1.05' $'1\n1 to 1\n0'
   done
-  ratio_to "$fastest" mb_per_s "$fsync" "the lower of Kafka and 0.8 of $disk" 'at least 1.0' "$(attainable)"
-  ratio "$fastest" mb_per_s "$fsync" "$kafka"
-  ratio "$fastest" mb_per_s "$fsync" "$disk"
-  ratio "$fastest" mb_per_s "$no_fsync" "$kafka" 'at least 1.3'
-  ratio "$slow" cpu_us_per_record "$fsync" "$kafka" 'at most 0.5'
-  ratio "$paced" cpu_us_per_record "$fsync" "$kafka" 'at most 0.4'
-  ratio "$slow" cpu_us_per_record "$no_fsync" "$kafka" 'at most 0.7'
-  ratio "$paced" cpu_us_per_record "$no_fsync" "$kafka" 'at most 0.7'
-  ratio "$paced" p99_ms "$fsync" "$kafka" 'at most 0.3'
-  ratio "$paced" p99_ms "$no_fsync" "$kafka" 'at most 0.15'
-  ratio "$paced" p99_ms "$millrace_3" "$kafka_3" 'at most 0.25'
-  ratio "$paced" cpu_us_per_record "$millrace_3" "$kafka_3"
-  ratio "$paced" p99_ms "$fsync" "$earlier" 'at most 1.0'
-  ratio "$slow" p99_ms "$fsync" "$earlier"
-  ratio "$slow" cpu_us_per_record "$fsync" "$earlier"
-  ratio "$paced" cpu_us_per_record "$fsync" "$earlier"
-  ratio "$fastest" mb_per_s "$fsync" "$earlier"
+  compare_to "$fastest" mb_per_s "$fsync" "the lower of Kafka and 0.8 of $disk" 'at least 1.0' "$(attainable)"
+  compare "$fastest" mb_per_s "$fsync" "$kafka"
+  compare "$fastest" mb_per_s "$fsync" "$disk"
+  compare "$fastest" mb_per_s "$no_fsync" "$kafka" 'at least 1.3'
+  compare "$slow" cpu_us_per_record "$fsync" "$kafka" 'at most 0.5'
+  compare "$paced" cpu_us_per_record "$fsync" "$kafka" 'at most 0.4'
+  compare "$slow" cpu_us_per_record "$no_fsync" "$kafka" 'at most 0.7'
+  compare "$paced" cpu_us_per_record "$no_fsync" "$kafka" 'at most 0.7'
+  compare "$paced" p99_ms "$fsync" "$kafka" 'at most 0.3'
+  compare "$paced" p99_ms "$no_fsync" "$kafka" 'at most 0.15'
+  compare "$paced" p99_ms "$millrace_3" "$kafka_3" 'at most 0.25'
+  compare "$paced" cpu_us_per_record "$millrace_3" "$kafka_3"
+  compare "$paced" p99_ms "$fsync" "$earlier" 'at most 1.0'
+  compare "$slow" p99_ms "$fsync" "$earlier"
+  compare "$slow" cpu_us_per_record "$fsync" "$earlier"
+  compare "$paced" cpu_us_per_record "$fsync" "$earlier"
+  compare "$fastest" mb_per_s "$fsync" "$earlier"
 
-  ratio "$paced" p99_ms "$glommio" "$default"
-  ratio "$maximum" records_per_s "$glommio" "$default"
-  ratio "$paced" cpu_us_per_record "$glommio" "$default"
-  ratio "Java, $paced" cpu_us_per_record "$fsync" "$kafka" 'at most 1.0'
-  ratio "Java, $paced" cpu_us_per_record "$no_fsync" "$kafka" 'at most 0.5'
+  compare "$paced" p99_ms "$glommio" "$default"
+  compare "$maximum" records_per_s "$glommio" "$default"
+  compare "$paced" cpu_us_per_record "$glommio" "$default"
+  compare "Java, $paced" cpu_us_per_record "$fsync" "$kafka" 'at most 1.0'
+  compare "Java, $paced" cpu_us_per_record "$no_fsync" "$kafka" 'at most 0.5'
   for load in "Java, $maximum" 'Java, maximum, 100 B'; do
-    ratio "$load" records_per_s "$fsync" "$kafka" 'at least 1.0'
-    ratio "$load" cpu_us_per_record "$fsync" "$kafka" 'at most 0.6'
+    compare "$load" records_per_s "$fsync" "$kafka" 'at least 1.0'
+    compare "$load" cpu_us_per_record "$fsync" "$kafka" 'at most 0.6'
   done
-  ratio 'one partition' p50_ms "$other_shard" "$own_shard" 'at most 1.5'
-  ratio 'one partition' p99_ms "$other_shard" "$own_shard"
-  ratio 'one partition' cpu_us_per_record "$other_shard" "$own_shard" 'at most 1.3'
+  compare 'one partition' p50_ms "$other_shard" "$own_shard" 'at most 1.5'
+  compare 'one partition' p99_ms "$other_shard" "$own_shard"
+  compare 'one partition' cpu_us_per_record "$other_shard" "$own_shard" 'at most 1.3'
 }
 
 tables() {
@@ -375,11 +338,11 @@ for part in "${parts[@]}"; do
     single_nodes
     $part
   else
-    stop_brokers
+    remove_brokers
     $part
-    stop_brokers
+    remove_brokers
   fi
-  versions=$("$broker" --version)${EARLIER_BIN:+, earlier release $("$EARLIER_BIN" --version)}
+  versions=$("$broker_bin" --version)${EARLIER_BIN:+, earlier release $("$EARLIER_BIN" --version)}
   echo "$(date -uIs) $part: $((SECONDS - began)) s, $runs runs of $duration s, $versions" |
     tee -a "$out/manifest.txt"
 done

@@ -10,28 +10,28 @@
 # Needs jq, io_uring, and an optimized binary in MILLRACE_BIN or on the PATH. For a quick check,
 # lower RUNS (5) and DURATION (3 s).
 set -euo pipefail
+# shellcheck source=bench/harness.sh
+source "$(dirname "$(realpath "$0")")/harness.sh"
 out=${1:?usage: epoll-ratio.sh OUT [FLAG...]}
 millrace=${MILLRACE_BIN:-millrace}
-for program in jq "$millrace"; do
-  command -v "$program" > /dev/null || { echo "$program was not found" >&2; exit 1; }
-done
+require_programs jq "$millrace"
+make_work_dir "$out"
 
-# A run that misses its schedule (exit code 3) is kept, and counted as invalid below.
-"$millrace" bench run --out "$out" --mode saturate --consumers 0 \
+bench_run --out "$out" --mode saturate --consumers 0 \
   --warmup 1 --duration "${DURATION:-3}" --repetitions "${RUNS:-5}" \
   --targets millrace+millrace.io.backend=io_uring,millrace+millrace.io.backend=epoll \
-  "${@:2}" >&2 || [ $? = 3 ]
+  "${@:2}" >&2
+check_delivery "$out/result.json"
 
-jq -e 'all(.targets[].delivery; .lost + .duplicated == 0)' "$out/result.json" > /dev/null ||
-  { echo "records were lost or duplicated; see $out/result.json" >&2; exit 1; }
-
-jq -r '
-  def median: sort | (.[(length - 1) / 2 | floor] + .[length / 2 | floor]) / 2;
-  def rates: [.repetitions[].throughput_records_per_s];
-  def line($name): ([.repetitions[] | select(.valid == false)] | length) as $invalid | rates
-    | "\($name): median \(median | round) records/s, \(min | round) to \(max | round), "
-      + "spread \((max - min) / median * 100 | round) %, \($invalid) of \(length) runs invalid";
-  .targets as [$io_uring, $epoll]
-  | ($io_uring | line("io_uring")), ($epoll | line("epoll")),
-    "ratio: \(($epoll | rates | median) / ($io_uring | rates | median) * 100 | round / 100) (aim: at least 0.6)"
-' "$out/result.json"
+table=$work/runs.tsv
+jq -r '["backend", "rate", "valid"], (.targets[:2] | to_entries[] | [["io_uring", "epoll"][.key]]
+  + (.value.repetitions[] | [.throughput_records_per_s, .valid])) | @tsv' "$out/result.json" > "$table"
+for backend in io_uring epoll; do
+  read -r middle low high < <(spread "$table" rate $backend)
+  echo "$backend: median $(rounded 0 "$middle") records/s," \
+    "$(rounded 0 "$low") to $(rounded 0 "$high")," \
+    "spread $(rounded 0 "($high - $low) / $middle * 100") %," \
+    "$(count_of false "$table" valid $backend) of $(values "$table" rate $backend | wc -l) runs invalid"
+done
+result=$(short_ratio "$(median "$table" rate epoll)" "$(median "$table" rate io_uring)")
+echo "ratio: $result (aim: at least 0.6)"

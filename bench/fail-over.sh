@@ -12,11 +12,13 @@
 # With `cuts`, it instead silently cuts off the network of a Millrace leader CUTS (20) times. No
 # scenario can do that, so it needs root and `silent_death` of `cargo build --release --workspace`.
 set -euo pipefail
+# shellcheck source=bench/harness.sh
+source "$(dirname "$(realpath "$0")")/harness.sh"
 usage='usage: fail-over.sh OUT [kills|cuts]'
 out=${1:?$usage}
 kind=${2:-kills}
 [[ $kind = kills || $kind = cuts ]] || { echo "$usage" >&2; exit 2; }
-mkdir -p "$out"
+make_work_dir "$out"
 MILLRACE_BIN=$(command -v millrace)
 export MILLRACE_BIN
 
@@ -29,9 +31,9 @@ rounds() {
   local broker=${1%%-*} result
   [ "$3" -gt 0 ] || return 0
   result=$out/$broker-$2-$(tr ' ' - <<< "${5% at *}")
-  millrace bench run failover --out "$result" --targets "$1" --partitions "$2" --repetitions "$3" \
+  bench_run failover --out "$result" --targets "$1" --partitions "$2" --repetitions "$3" \
     --duration "$4" --faults "$5" --preheat 0 --record-size 100 --keys 10000 \
-    --driver librdkafka --producer-property $backoff >&2 || [ $? = 3 ]
+    --driver librdkafka --producer-property $backoff >&2
   jq -r --arg broker "$broker" --arg partitions "$2" '
     .targets[0] | ([.seconds[].metrics] | add) as $metrics | .repetitions as $runs
     | .faults | to_entries[]
@@ -77,20 +79,15 @@ cuts() {
 
 "$kind" | tee "$out/rounds.tsv"
 
+# A round that hit the controller counts in two rows of the summary.
+table=$work/victims.tsv
+awk -v OFS='\t' '{ print $1, $2, $3, "all", $7, $9 }
+  $5 == "true" { print $1, $2, $3, "controller", $7, $9 }' "$out/rounds.tsv" > "$table"
 {
-  printf 'broker\tpartitions\tsignal\tvictims\trounds\tmedian_ms\tworst_ms\tfailed_writes\n'
-  tail -n +2 "$out/rounds.tsv" | sort -n -k 7 | awk -v OFS='\t' '
-    function add(victims, key) {
-      key = $1 OFS $2 OFS $3 OFS victims
-      pause[key, ++rounds[key]] = $7
-      failed[key] += $9
-    }
-    { add("all"); if ($5 == "true") add("controller") }
-    END {
-      for (key in rounds) {
-        n = rounds[key]
-        median = (pause[key, int((n + 1) / 2)] + pause[key, int(n / 2) + 1]) / 2
-        print key, n, median, pause[key, n], failed[key]
-      }
-    }' | sort
+  row broker partitions signal victims rounds median_ms worst_ms failed_writes
+  keys_of "$table" 4 | while read -ra key; do
+    row "${key[@]}" "$(values "$table" pause_ms "${key[@]}" | wc -l)" \
+      "$(spread "$table" pause_ms "${key[@]}" | cut -f 1,3)" \
+      $(($(values "$table" failed "${key[@]}" | paste -sd +)))
+  done
 } | tee "$out/summary.tsv"

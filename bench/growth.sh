@@ -5,46 +5,31 @@
 # Takes about three minutes and 2 GiB under OUT. Needs 11,000 file descriptors (`ulimit -Hn`), and
 # `millrace` and `group_load` of `cargo build --release --workspace` on the PATH.
 set -euo pipefail
+# shellcheck source=bench/harness.sh
+source "$(dirname "$(realpath "$0")")/harness.sh"
 out=${1:?usage: growth.sh OUT [partitions] [connections] [groups]}
 parts=${*:2}
-mkdir -p "$out"
-data=$(mktemp -d -p "$out")
-trap 'jobs -p | xargs -r kill -9; wait; rm -rf "$data"' EXIT
+make_work_dir "$out"
 MILLRACE_BIN=$(command -v millrace)
 export MILLRACE_BIN LC_ALL=C
-address='' pid='' empty_kib=0
+empty_kib=0
 
-# Starts a broker on a free port, and returns when it serves.
-start() {
-  : > "$data/log"
-  millrace serve --listen 127.0.0.1:0 --data-dir "$data/$count" 2>> "$data/log" &
-  pid=$!
-  until address=$(grep -oP ' ready on \K[0-9.:]+' "$data/log"); do
-    kill -0 "$pid" || { cat "$data/log" >&2; exit 1; }
-    sleep 0.02
-  done
-}
-
-kill_broker() {
-  kill -9 "$pid"
-  wait "$pid" 2> /dev/null || true
-  pid=''
-}
+# Startup is timed, so the log is polled often.
+start_broker() { poll_s=0.02 start_millrace "$count" 0; }
 
 # A shutdown that reaches its deadline leaves some logs unsealed. The broker is then started and
 # stopped again until one is clean, and the step includes that time.
-stop() {
+stop_cleanly() {
   local tries=1
-  until kill "$pid" && wait "$pid"; do
-    tail -n 1 "$data/log" >&2
+  until kill "${pid[$count]}" && wait_for_exit "$count"; do
+    tail -n 1 "$logs/$count.log" >&2
     [ $((tries++)) -lt 5 ] || exit 1
-    start
+    start_broker
   done
-  pid=''
 }
 
-ticks() { if [ -n "$pid" ]; then awk '{ print $14 + $15 }' "/proc/$pid/stat"; fi; }
-data_kib() { if [ -n "$pid" ]; then awk '$1 == "RssAnon:" { print $2 }' "/proc/$pid/status"; fi; }
+ticks() { [ -z "${pid[$count]:-}" ] || cpu_ticks "${pid[$count]}"; }
+data_kib() { [ -z "${pid[$count]:-}" ] || memory_kib "${pid[$count]}" RssAnon; }
 
 # Step, command: prints the row of that step. A broker that has ended has no CPU time or memory.
 measure() {
@@ -59,23 +44,23 @@ measure() {
 
 # Each record is a batch for a random partition, so 16 per partition leave none empty.
 produce() {
-  millrace bench load --bootstrap-server "$address" --topic growth --records $((16 * count)) \
+  millrace bench load -b "${address[$count]}" --topic growth --records $((16 * count)) \
     --record-size 100 --batch-size 100
 }
 
 partitions() {
   for count in 1000 10000; do
-    start
+    start_broker
     empty_kib=$(data_kib)
-    measure create millrace topics create --bootstrap-server "$address" --topic growth --partitions "$count"
+    measure create millrace topics create -b "${address[$count]}" --topic growth --partitions "$count"
     measure produce produce
-    kill_broker
-    [ "$(find "$data/$count"/growth-* -name '*.log' | wc -l)" = "$count" ] ||
+    stop "$count" KILL
+    [ "$(find "$work/$count"/growth-* -name '*.log' | wc -l)" = "$count" ] ||
       { echo "some partitions have no records; run again" >&2; exit 1; }
-    measure "start after a kill" start
-    measure "clean stop" stop
-    measure "start after a clean stop" start
-    kill_broker
+    measure "start after a kill" start_broker
+    measure "clean stop" stop_cleanly
+    measure "start after a clean stop" start_broker
+    stop "$count" KILL
   done
 }
 
@@ -92,14 +77,15 @@ for part in ${parts:-connections groups partitions}; do
   esac >> "$out/steps.tsv"
 done
 
-awk -F'\t' -v OFS='\t' '
-  function pair(at) { return small[$1, $2, at] OFS $at OFS (small[$1, $2, at] > 0 ? sprintf("%.1f", $at / small[$1, $2, at]) : "") }
-  NR == 1 {
-    printf "subject\tstep"
-    for (at = 3; at <= 6; at++) printf "\t%s_small\t%s_large\t%s_ratio", $at, $at, $at
-    print ""
-    next
-  }
-  ($1, $2, 3) in small { print $1, $2, pair(3), pair(4), pair(5), pair(6); next }
-  { for (at = 3; at <= 6; at++) small[$1, $2, at] = $at }
-' "$out/steps.tsv" | tee "$out/ratios.tsv"
+{
+  row subject step {count,seconds,cpu_s,memory_mib}_{small,large,ratio}
+  cut -f 1,2 "$out/steps.tsv" | awk 'seen[$0]++ == 1' | while IFS=$'\t' read -ra key; do
+    cells=()
+    for column in count seconds cpu_s memory_mib; do
+      read -r small large _ <<< "$(values "$out/steps.tsv" $column "${key[@]}" | paste -s)"
+      # Memory can fall below an empty broker's, and then it has no ratio.
+      cells+=("$small" "$large" "$([[ $small = -* ]] || ratio "$large" "$small" 1)")
+    done
+    row "${key[@]}" "${cells[@]}"
+  done
+} | tee "$out/ratios.tsv"

@@ -10,13 +10,14 @@
 # The variables are RATE (20000), SIZE (1000), LIMIT_MS (20), WARMUP (15 s) and DURATION (15 s) of each
 # confirming run, PREHEAT (60 s of load for each new JVM), BROKERS ("millrace kafka") and PORT (9792).
 set -euo pipefail
-mkdir -p "${1:?usage: producer-settings.sh OUT [FLAG...]}"
+# shellcheck source=bench/harness.sh
+source "$(dirname "$(realpath "$0")")/harness.sh"
+make_work_dir "${1:?usage: producer-settings.sh OUT [FLAG...]}"
 out=$(realpath "$1")
 rate=${RATE:-20000} size=${SIZE:-1000} limit=${LIMIT_MS:-20} preheat=${PREHEAT:-60} port=${PORT:-9792}
 warmup=${WARMUP:-15} duration=${DURATION:-15} brokers=${BROKERS:-millrace kafka}
 at=127.0.0.1:$port
-work=$(mktemp -d -p "$out")
-trap 'jobs -p | xargs -r kill; wait; rm -rf "$work"' EXIT
+find_kafka
 
 # Both tools send random capital letters.
 millrace bench tune --rate "$rate" --record-size "$size" --payload letters --max-latency-ms "$limit" \
@@ -24,45 +25,25 @@ millrace bench tune --rate "$rate" --record-size "$size" --payload letters --max
 
 # The same CPUs as in the exploration.
 placement=$(jq -r .manifest.host.cpu_placement "$out/result.json")
-on_broker=() on_client=()
+on_client=()
 if [[ $placement =~ brokers\ on\ CPU\ ([0-9,]+),\ clients\ on\ CPU\ ([0-9,]+) ]]; then
   on_broker=(taskset -c "${BASH_REMATCH[1]}") on_client=(taskset -c "${BASH_REMATCH[2]}")
 fi
-jars=${MILLRACE_KAFKA_LIB:-$(echo ~/.cache/millrace/kafka-*/lib)}
-java=(java -Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -cp "$jars/*")
-
-start_millrace() {
-  "${on_broker[@]}" millrace serve --listen "$at" --data-dir "$work/millrace" &> "$work/log" &
-}
-
-start_kafka() {
-  printf '%s\n' process.roles=broker,controller node.id=1 controller.listener.names=CONTROLLER \
-    "controller.quorum.voters=1@127.0.0.1:$((port + 1))" "log.dirs=$work/kafka" \
-    "listeners=PLAINTEXT://$at,CONTROLLER://127.0.0.1:$((port + 1))" \
-    log.{segment.delete,initial.task}.delay.ms=500 > "$work/server.properties"
-  "${java[@]}" kafka.tools.StorageTool format -t bWlsbHJhY2UtY29tcGFyZQ -c "$work/server.properties" &> "$work/log"
-  "${on_broker[@]}" "${java[@]}" kafka.Kafka "$work/server.properties" &> "$work/log" &
-}
 
 # Properties file, seconds of warm-up, measured seconds. Prints the line of the steady state.
 produce() {
   millrace topics create --bootstrap-server "$at" --topic confirm --partitions 12 > /dev/null
-  "${on_client[@]}" "${java[@]}" org.apache.kafka.tools.ProducerPerformance --bootstrap-server "$at" \
+  "${on_client[@]}" "${tuned_java[@]}" -Xms1g -Xmx1g \
+    org.apache.kafka.tools.ProducerPerformance --bootstrap-server "$at" \
     --topic confirm --command-config "$1" --record-size "$size" --throughput "$rate" \
     --warmup-records $((rate * $2)) --num-records $((rate * ($2 + $3))) | grep 'steady state records'
   millrace topics delete --bootstrap-server "$at" --topic confirm > /dev/null
-  sleep 2
-  sync -f "$work"
+  drain
 }
 
 printf 'broker\tacks\tsettings\tfit\trecords/s\tp99 ms\tlimit ms\n' | tee "$out/confirmed.tsv"
 for broker in $brokers; do
-  "start_$broker"
-  pid=$!
-  until millrace topics list --bootstrap-server "$at" &> /dev/null; do
-    kill -0 "$pid" 2> /dev/null || { tail "$work/log" >&2; exit 1; }
-    sleep 0.5
-  done
+  "start_$broker" "$broker" "$port"
   [ "$broker" != kafka ] || [ "$preheat" = 0 ] || produce "$out/kafka-acks-all.properties" 1 "$preheat" > /dev/null
   while IFS=$'\t' read -r acks settings fit; do
     line=$(produce "$out/$broker-acks-$acks.properties" "$warmup" "$duration" < /dev/null)
@@ -71,8 +52,7 @@ for broker in $brokers; do
     echo "$limit"
   done < <(jq -r --arg broker "$broker" '.advice.recommendations[] | select(.target == $broker)
     | [.acks, (.settings[1:] | join(" ")), .fit] | @tsv' "$out/result.json") | tee -a "$out/confirmed.tsv"
-  kill "$pid"
-  wait
+  stop "$broker" TERM
 done
 
 if command -v chromium > /dev/null; then

@@ -6,49 +6,30 @@
 # TOPICS (100), PARTITIONS of each (100), PERIOD_S of each measurement (15) and PORT (19092, and the
 # next one) can be set.
 set -euo pipefail
+# shellcheck source=bench/harness.sh
+source "$(dirname "$(realpath "$0")")/harness.sh"
 millrace=${MILLRACE_BIN:?set MILLRACE_BIN to the millrace binary}
 topics=${TOPICS:-100} partitions=${PARTITIONS:-100} period=${PERIOD_S:-15} port=${PORT:-19092}
-address=127.0.0.1:$port metrics=127.0.0.1:$((port + 1))
-work=$(mktemp -d)
-pid=
+metrics=127.0.0.1:$((port + 1))
+make_work_dir "${TMPDIR:-/tmp}"
 
-stop() {
-  if [ -n "$pid" ]; then
-    kill "$pid" || true
-    wait "$pid" || true
-    pid=
-  fi
-}
-trap 'stop; rm -rf "$work"' EXIT
-
-start() {
-  : > "$work/log"
-  "$millrace" serve --data-dir "$work/data" --listen "$address" "$@" 2> "$work/log" &
-  pid=$!
-  until grep -q ' ready on ' "$work/log"; do
-    kill -0 "$pid" || { cat "$work/log" >&2; exit 1; }
-    sleep 0.1
-  done
-}
-
-tool() { "$millrace" "$@" --bootstrap-server "$address" > /dev/null; }
+tool() { "$millrace" "$@" --bootstrap-server "${address[broker]}" > /dev/null; }
 scrape() { curl -fsS --noproxy '*' -o "$work/page" "http://$metrics/metrics"; }
-cpu_ticks() { awk '{ print $14 + $15 }' "/proc/$pid/stat"; }
 
 # Prints the broker's CPU in percent of a core, while the given command runs once per second.
 measure() {
   local ticks began second
-  ticks=$(cpu_ticks) began=$(date +%s.%N)
+  ticks=$(cpu_ticks "${pid[broker]}") began=$(date +%s.%N)
   for ((second = 0; second < period; second++)); do
     sleep 1 &
     "$@" || return
     wait $!
   done
-  awk -v ticks="$(($(cpu_ticks) - ticks))" -v hz="$(getconf CLK_TCK)" -v began="$began" \
-    -v ended="$(date +%s.%N)" 'BEGIN { printf "%.2f", 100 * ticks / hz / (ended - began) }'
+  awk -v ticks="$(($(cpu_ticks "${pid[broker]}") - ticks))" -v hz="$(getconf CLK_TCK)" \
+    -v began="$began" -v ended="$(date +%s.%N)" 'BEGIN { printf "%.2f", 100 * ticks / hz / (ended - began) }'
 }
 
-start
+start_millrace broker "$port"
 for ((topic = 0; topic < topics; topic++)); do
   tool topics create --topic "topic-$topic" --partitions "$partitions"
   echo record | tool produce --topic "topic-$topic"
@@ -56,9 +37,10 @@ for ((topic = 0; topic < topics; topic++)); do
 done
 sleep 3
 off=$(measure true)
-stop
+stop broker TERM
 
-start --set "millrace.metrics.listener=$metrics" --set millrace.metrics.jmx.names=true
+start_millrace broker "$port" --set "millrace.metrics.listener=$metrics" \
+  --set millrace.metrics.jmx.names=true
 for ((tries = 0; ; tries++)); do
   scrape
   if grep -q '^millrace_group_lag_records' "$work/page"; then break; fi

@@ -5,19 +5,17 @@
 # or a partition changes its leader at any time.
 # Needs jq, 10 GiB under OUT, the ports from 9392 and 9492 on, and `millrace` on the PATH.
 set -euo pipefail
+# shellcheck source=bench/harness.sh
+source "$(dirname "$(realpath "$0")")/harness.sh"
 out=${1:?usage: steady-cluster.sh OUT}
-mkdir -p "$out"
-work=$(mktemp -d -p "$out")
-trap 'jobs -p | xargs -r kill; wait; rm -rf "$work"' EXIT
+make_work_dir "$out"
 cluster=(--bootstrap-server 127.0.0.1:9392)
 idle_s=20
 
-millrace dev-cluster --port 9392 --data-dir "$work/nodes" --set log.retention.check.interval.ms=1000 \
-  --set log.segment.delete.delay.ms=1000 > "$work/log" &
-until [ "$(grep -c ' pid ' "$work/log")" = 3 ]; do kill -0 $!; sleep 0.1; done
-mapfile -t pids < <(grep -oP ' pid \K\d+' "$work/log")
+start_millrace_cluster nodes 9392 --set log.retention.check.interval.ms=1000 \
+  --set log.segment.delete.delay.ms=1000
+mapfile -t pids < <(grep -oP ' pid \K\d+' "$logs/nodes.log")
 
-ticks() { awk '{ print $14 + $15 }' "/proc/$1/stat"; }
 quorum_epoch() { millrace cluster quorum "${cluster[@]}" --json | jq .leader_epoch; }
 
 # Every node logs every change of the metadata, so the highest count is the cluster's.
@@ -27,10 +25,10 @@ idle() {
   local before=() node
   millrace topics create "${cluster[@]}" --topic idle --partitions 1000 > /dev/null
   sleep 15
-  for node in 0 1 2; do before[node]=$(ticks "${pids[node]}"); done
+  for node in 0 1 2; do before[node]=$(cpu_ticks "${pids[node]}"); done
   sleep $idle_s
   for node in 0 1 2; do
-    awk -v OFS='\t' -v node=$((node + 1)) -v ticks=$(($(ticks "${pids[node]}") - before[node])) \
+    awk -v OFS='\t' -v node=$((node + 1)) -v ticks=$(($(cpu_ticks "${pids[node]}") - before[node])) \
       -v all=$((idle_s * $(getconf CLK_TCK))) '$1 == "VmRSS:" {
         print "idle node " node ", % of a core", 100 * ticks / all
         print "idle node " node ", MiB", int($2 / 1024) }' "/proc/${pids[node]}/status"

@@ -15,8 +15,9 @@
 # MILLRACE_BIN names the binary (default: `millrace` on the PATH), and WEED that of SeaweedFS 4.18
 # (`weed`). Needs curl, Python 3.10, 4 GiB in /dev/shm, and 120 ports from PORT (9600) on.
 set -euo pipefail
+# shellcheck source=bench/harness.sh
+source "$(dirname "$(realpath "$0")")/harness.sh"
 out=${1:?usage: tiering.sh OUT}
-here=$(dirname "$(realpath "$0")")
 millrace=${MILLRACE_BIN:-millrace} weed=${WEED:-weed}
 runs=${RUNS:-5} duration=${DURATION:-10} delay_ms=${DELAY_MS:-50} large_gib=${LARGE_GIB:-10} port=${PORT:-9600}
 broker=127.0.0.1:$port store_port=$((port + 10)) relay_port=$((port + 20))
@@ -24,41 +25,15 @@ background=(chrt --idle 0)
 settings=(--set=millrace.tier.{url=s3://tier,endpoint=http://127.0.0.1:$relay_port,upload.ms=5000}
   --set=millrace.tier.{access.key.id=bench,secret.access.key=bench-secret} --set=log.retention.check.interval.ms=1000
   --set=log.segment.delete.delay.ms=0)
-declare -A pid
 
-fail() { echo "tiering.sh: $1" >&2; exit 1; }
-
-for program in "$millrace" "$weed" curl python3 ss chrt; do
-  command -v "$program" > /dev/null || fail "cannot find $program"
-done
-[ -z "$(ss -Hltn "sport >= :$port and sport < :$((port + 120))")" ] || fail "a port from $port on is in use; set PORT"
-mkdir -p "$out"
-work=$(realpath "$(mktemp -d -p "$out")") memory=$(mktemp -d -p /dev/shm)
-trap '{ jobs -p | xargs -r kill || true; wait; } 2> /dev/null; rm -rf "$work" "$memory"' EXIT
-
-# Name, command.
-start() {
-  : > "$work/$1.log"
-  "${@:2}" &>> "$work/$1.log" &
-  pid[$1]=$!
-}
-
-# Signal, name.
-stop() { { kill "-$1" "${pid[$2]}" && wait "${pid[$2]}"; } 2> /dev/null || true; }
-
-# Name of a process, and a command that succeeds once that process has done its work.
-wait_for() {
-  local deadline=$((SECONDS + 600))
-  until "${@:2}" &> /dev/null; do
-    if ! kill -0 "${pid[$1]}" 2> /dev/null || [ "$SECONDS" -gt "$deadline" ]; then
-      fail "$1 has ended or hangs: $(tail -n 5 "$work/$1.log")"
-    fi
-    sleep "${pause:-0.25}"
-  done
-}
+require_programs "$millrace" "$weed" curl python3 chrt
+require_ports "$port" 120
+make_work_dir "$out"
+make_memory_dir
+poll_s=0.25
 
 call() { "$millrace" "$@" -b "$broker"; }
-row() { printf '%s\t%s\t%s\n' "$@" | tee -a "$out/runs.tsv"; }
+record() { row "$@" | tee -a "$out/runs.tsv"; }
 requests() { grep -c "$1" "$work/relay.log" || true; }
 offset() { call offsets get "$1" --time "$2" | cut -d: -f3; }
 is_uploaded() { [ "$(offset "$1" earliest-pending-upload)" = "$(offset "$1" latest)" ]; }
@@ -108,87 +83,85 @@ measure_reads() {
   local before run
   for run in $(seq "$runs"); do
     before=$(requests GET)
-    row read_mb_per_s "$run" "$(call bench load --mode consume --topic old | grep -oP '^records.* \K[\d.]+(?= MB/s)')"
-    row gets_per_gib "$run" $(($(requests GET) - before))
+    record read_mb_per_s "$run" "$(call bench load --mode consume --topic old | grep -oP '^records.* \K[\d.]+(?= MB/s)')"
+    record gets_per_gib "$run" $(($(requests GET) - before))
   done
 }
 
+# `alone` or `beside`, flags of a tiered topic.
+measure_producer() {
+  local before
+  if [ "$1" = alone ]; then
+    record p99_alone_ms "$run" "$(producer_p99 plain)"
+    return
+  fi
+  call topics create tiered "${@:2}" > /dev/null
+  before=$(requests GET)
+  start_supervisor reader read_forever
+  record p99_beside_ms "$run" "$(producer_p99 tiered)"
+  stop reader
+  record reader_blocks_per_s "$run" $((($(requests GET) - before) / (duration + 2)))
+  call topics delete tiered > /dev/null
+  # The broker deletes the topic's objects meanwhile.
+  sleep 2
+}
+
 measure_latency() {
-  local run before shape=(--partitions 12 --config=segment.bytes=16777216)
+  local shape=(--partitions 12 --config=segment.bytes=16777216)
   call topics create plain "${shape[@]}" --config=retention.bytes=16777216 > /dev/null
-  for run in $(seq "$runs"); do
-    row p99_alone_ms "$run" "$(producer_p99 plain)"
-    call topics create tiered "${shape[@]}" --config={remote.storage.enable=true,local.retention.bytes=16777216} > /dev/null
-    before=$(requests GET)
-    start reader read_forever
-    row p99_beside_ms "$run" "$(producer_p99 tiered)"
-    stop TERM reader
-    row reader_blocks_per_s "$run" $((($(requests GET) - before) / (duration + 2)))
-    call topics delete tiered > /dev/null
-    sleep 3
-  done
+  alternate "$runs" alone beside -- measure_producer "${shape[@]}" \
+    --config={remote.storage.enable=true,local.retention.bytes=16777216}
 }
 
 # Topic, replicas.
 move() {
   echo "{\"version\":1,\"partitions\":[{\"topic\":\"$1\",\"partition\":0,\"replicas\":[$2]}]}" > "$work/plan.json"
   call cluster reassign --reassignment-json-file "$work/plan.json" --execute > /dev/null
-  pause=0.01 wait_for cluster has_isr "$1" "$2"
+  poll_s=0.01 wait_for cluster has_isr "$1" "$2"
 }
 
-measure_joins() {
-  local run topic begun
-  for run in $(seq "$runs"); do
-    for topic in small large; do
-      begun=$(date +%s%3N)
-      move $topic 1,2
-      row "join_${topic}_ms" "$run" $(($(date +%s%3N) - begun))
-      move $topic 1
-      sleep 1
-    done
-  done
+# Topic.
+measure_join() {
+  local begun
+  begun=$(date +%s%3N)
+  move "$1" 1,2
+  record "join_$1_ms" "$run" $(($(date +%s%3N) - begun))
+  move "$1" 1
 }
 
 printf 'figure\trun\tvalue\n' > "$out/runs.tsv"
 start relay "${background[@]}" python3 "$here/delay.py" $relay_port $((store_port + 6)) "$delay_ms"
 start_store "$memory"
-start broker "$millrace" serve --data-dir "$work/single" --listen "$broker" "${settings[@]}"
-wait_for broker call topics list
+start_millrace broker "$port" "${settings[@]}"
 before=$(requests PUT)
 fill old 1 broker
-row puts_per_gib 1 $(($(requests PUT) - before))
+record puts_per_gib 1 $(($(requests PUT) - before))
 measure_reads
 measure_latency
-stop TERM broker
-stop KILL store
-rm -rf "${memory:?}"/* "$work/single"
+stop broker TERM
+stop store
+rm -rf "${memory:?}"/* "$work/broker"
 
 mkdir "$work/store"
 start_store "$work/store"
-start cluster "$millrace" dev-cluster --port "$port" --data-dir "$work/cluster" "${settings[@]}"
+start_millrace_cluster cluster "$port" "${settings[@]}"
 fill small 1 cluster
 fill large "$large_gib" cluster
-sync
-measure_joins
-stop TERM cluster
-stop KILL store
+alternate "$runs" small large -- measure_join
+stop cluster
+stop store
 
-tail -n +2 "$out/runs.tsv" | sort -t $'\t' -k1,1 -k3,3g | awk -F'\t' -v OFS='\t' '
-  function row() { if (n) print figure, (value[int((n + 1) / 2)] + value[int(n / 2) + 1]) / 2, value[1], value[n] }
-  BEGIN { print "figure", "median", "lowest", "highest" }
-  $1 != figure { row(); figure = $1; n = 0 }
-  { value[++n] = $3 }
-  END { row() }' | tee "$out/medians.tsv"
+table=$out/runs.tsv
+{
+  row figure median lowest highest
+  for figure in $(keys_of "$table" 1); do row "$figure" "$(spread "$table" value "$figure")"; done
+} | tee "$out/medians.tsv"
 
-awk -F'\t' -v OFS='\t' '
-  function row(figure, value, aim, is_met) { print figure, sprintf("%.2f", value), aim, (is_met ? "hit" : "miss") }
-  { median[$1] = $2 }
-  END {
-    p99 = median["p99_beside_ms"] / median["p99_alone_ms"]; join = median["join_large_ms"] / median["join_small_ms"]
-    print "figure", "value", "aim", "result"
-    row("p99_ratio", p99, "at most 1.5", p99 <= 1.5)
-    row("read_mb_per_s", median["read_mb_per_s"], "at least 100", median["read_mb_per_s"] >= 100)
-    row("join_ratio", join, "at most 1.2", join <= 1.2)
-  }' "$out/medians.tsv" | tee "$out/ratios.tsv"
+{
+  row figure value aim result
+  row p99_ratio "$(judged_medians "$table" value p99_{beside,alone}_ms 'at most 1.5')"
+  row read_mb_per_s "$(judged_ratio "$(median "$table" value read_mb_per_s)" 1 'at least 100')"
+  row join_ratio "$(judged_medians "$table" value join_{large,small}_ms 'at most 1.2')"
+} | tee "$out/ratios.tsv"
 echo "$(date -uIs): $SECONDS s, $runs runs, $delay_ms ms per request, 1 and $large_gib GiB, $("$millrace" --version)," \
   "SeaweedFS $("$weed" version | awk 'NR == 1 { print $3 }'), $(nproc) cores" | tee "$out/manifest.txt"

@@ -11,31 +11,21 @@
 # ratios to OUT/ratios.tsv. The brokers' data is in OUT meanwhile. Takes about 5 minutes.
 #
 # MILLRACE_BIN names the binary (default: `millrace` on the PATH), and DRIVER the client (native).
-# Needs Java 17, openssl, jq, ss, and 4 ports from PORT (9692) on. Kafka's jars are in
-# MILLRACE_KAFKA_LIB, or where a first `millrace bench run --targets kafka` has put them. For a quick
-# check, lower RUNS (5), DURATION (3 s) and PREHEAT (60 s of load on Kafka).
+# Needs Java 17, openssl, jq, and 4 ports from PORT (9692) on.
+# MILLRACE_KAFKA_LIB names a folder with Kafka's jars. Without it, Maven downloads them.
+# For a quick check, lower RUNS (5), DURATION (3 s) and PREHEAT (60 s of load on Kafka).
 set -euo pipefail
+# shellcheck source=bench/harness.sh
+source "$(dirname "$(realpath "$0")")/harness.sh"
 out=${1:?usage: tls.sh OUT}
-here=$(dirname "$(realpath "$0")")
 millrace=${MILLRACE_BIN:-millrace} driver=${DRIVER:-native}
 runs=${RUNS:-5} duration=${DURATION:-3} preheat=${PREHEAT:-60} port=${PORT:-9692}
-version=$(grep -oP 'VERSION: &str = "\K[^"]+' "$here/src/kafka.rs")
-lib=${MILLRACE_KAFKA_LIB:-$HOME/.cache/millrace/kafka-$version/lib}
 brokers=(millrace millrace-no-fsync kafka)
-addresses=("127.0.0.1:$port" "127.0.0.1:$((port + 1))" "127.0.0.1:$((port + 2))")
 
-fail() { echo "tls.sh: $1" >&2; exit 1; }
-
-for program in "$millrace" java openssl jq ss; do
-  command -v "$program" > /dev/null || fail "cannot find $program"
-done
-[ -d "$lib" ] || fail "Kafka's jars are not in $lib; set MILLRACE_KAFKA_LIB"
-[ -z "$(ss -Hltn "sport >= :$port and sport < :$((port + 4))")" ] ||
-  fail "a port from $port on is in use; set PORT"
-mkdir -p "$out"
-work=$(realpath "$(mktemp -d -p "$out")")
-pids=()
-trap '{ kill -KILL "${pids[@]}" || true; wait; } 2> /dev/null; rm -rf "$work"' EXIT
+require_programs "$millrace" java openssl jq
+require_ports "$port" 4
+make_work_dir "$out"
+logs=$out
 
 make_certificates() (
   umask 077
@@ -50,60 +40,33 @@ make_certificates 2> "$out/openssl.log" || fail "see $out/openssl.log"
 trust=(ssl.truststore.type=PEM "ssl.truststore.location=$work/ca.pem")
 printf '%s\n' security.protocol=SSL "${trust[@]}" > "$work/client.properties"
 
-# Index of the broker, further settings. The last setting of a name counts.
-configure() {
-  printf '%s\n' "listeners=SSL://${addresses[$1]}" "log.dirs=$work/$1" "${trust[@]}" \
-    ssl.keystore.type=PEM "ssl.keystore.location=$work/broker.pem" ssl.enabled.protocols=TLSv1.3 \
-    ssl.cipher.suites=TLS_AES_256_GCM_SHA384 "${@:2}" > "$work/$1.properties"
-}
-
-# Index of the broker, command that takes its file of settings.
-start() {
-  local log=$out/${brokers[$1]}.log deadline=$((SECONDS + 120))
-  "${@:2}" "$work/$1.properties" &> "$log" &
-  pids+=($!)
-  until "$millrace" topics list --bootstrap-server "${addresses[$1]}" \
-    --command-config "$work/client.properties" &> "$work/probe"; do
-    if ! kill -0 $! 2> /dev/null || [ $SECONDS -ge $deadline ]; then
-      fail "${brokers[$1]} did not start; see $log: $(cat "$work/probe")"
-    fi
-    sleep 0.2
-  done
-}
-
-configure 0
-configure 1 log.flush.interval.messages=9223372036854775807
-configure 2 process.roles=broker,controller node.id=1 controller.listener.names=CONTROLLER \
-  "controller.quorum.voters=1@127.0.0.1:$((port + 3))" inter.broker.listener.name=SSL \
-  "listeners=SSL://${addresses[2]},CONTROLLER://127.0.0.1:$((port + 3))" \
-  listener.security.protocol.map=SSL:SSL,CONTROLLER:PLAINTEXT offsets.topic.replication.factor=1 \
-  log.{segment.delete,initial.task}.delay.ms=500
-start 0 "$millrace" serve --config
-start 1 "$millrace" serve --config
-java=(java -Dlog4j2.configurationFile="$here/kafka/log4j2.xml" -cp "$lib/*")
-"${java[@]}" -XX:TieredStopAtLevel=1 kafka.tools.StorageTool format -t bWlsbHJhY2UtY29tcGFyZQ \
-  -c "$work/2.properties" &> "$out/kafka.log" || fail "see $out/kafka.log"
-# As in Kafka's own start script.
-start 2 "${java[@]}" -Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 \
-  -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent kafka.Kafka
+listener_protocol=SSL client_flags=(--command-config "$work/client.properties")
+settings=("${trust[@]}" ssl.keystore.type=PEM "ssl.keystore.location=$work/broker.pem"
+  ssl.enabled.protocols=TLSv1.3 ssl.cipher.suites=TLS_AES_256_GCM_SHA384)
+start_millrace millrace "$port" "${settings[@]/#/--set=}"
+start_millrace millrace-no-fsync $((port + 1)) "${settings[@]/#/--set=}" \
+  --set log.flush.interval.messages=9223372036854775807
+start_kafka kafka $((port + 2)) "${settings[@]}"
+targets=()
+for broker in "${brokers[@]}"; do targets+=(--targets "${address[$broker]}"); done
 
 # The benchmark rotates the targets, and waits for an idle disk before each run.
 bench() {
-  "$millrace" bench run --command-config "$work/client.properties" --driver "$driver" --mode saturate \
+  "$millrace" bench run "${client_flags[@]}" --driver "$driver" --mode saturate \
     --record-size 1024 --partitions 12 --acks all --batch-size 128k --linger-ms 5 --consumers 1 "$@"
 }
 
-# Index of the broker, seconds. Loads of at most 15 s keep the disk from filling up.
+# Broker, seconds. Loads of at most 15 s keep the disk from filling up.
 warm_up() {
   local loads=$((($2 + 14) / 15))
-  [ "$2" = 0 ] || bench --out "$work/warm-up" --targets "${addresses[$1]}" --preheat 0 --warmup 0 \
+  [ "$2" = 0 ] || bench --out "$work/warm-up" --targets "${address[$1]}" --preheat 0 --warmup 0 \
     --duration $(($2 / loads)) --repetitions $loads > /dev/null
 }
 
-warm_up 2 "$preheat"
-warm_up 0 $((preheat / 20))
-warm_up 1 $((preheat / 20))
-bench --out "$out" "${addresses[@]/#/--targets=}" --warmup 1 --duration "$duration" \
+warm_up kafka "$preheat"
+warm_up millrace $((preheat / 20))
+warm_up millrace-no-fsync $((preheat / 20))
+bench --out "$out" "${targets[@]}" --warmup 1 --duration "$duration" \
   --repetitions "$runs" > "$out/bench.log"
 
 jq -r '["broker", "run", "mib_per_s", "cpu_ns_per_byte", "disk_was_idle"],
@@ -112,25 +75,20 @@ jq -r '["broker", "run", "mib_per_s", "cpu_ns_per_byte", "disk_was_idle"],
       .broker_cpu_us_per_record * 1000 / 1024 | . * 1000 | round / 1000), .disk_was_idle]))
   | @tsv' "$out/result.json" --args "${brokers[@]}" | tee "$out/runs.tsv"
 
-# Broker, column of runs.tsv. Prints the median, the lowest and the highest value.
-spread() {
-  awk -F'\t' -v broker="$1" -v column="$2" '$1 == broker { print $column }' "$out/runs.tsv" | sort -g |
-    awk -v OFS='\t' '{ value[NR] = $1 }
-      END { print (value[int((NR + 1) / 2)] + value[int(NR / 2) + 1]) / 2, value[1], value[NR] }'
-}
-
+table=$out/runs.tsv
 {
   printf 'broker\tmib_per_s\tlowest\thighest\tcpu_ns_per_byte\tlowest\thighest\n'
   for broker in kafka millrace millrace-no-fsync; do
-    printf '%s\t%s\t%s\n' $broker "$(spread $broker 3)" "$(spread $broker 4)"
+    row $broker "$(spread "$table" mib_per_s $broker)" "$(spread "$table" cpu_ns_per_byte $broker)"
   done
 } | tee "$out/medians.tsv"
 
-awk -F'\t' -v OFS='\t' 'NR == 1 { print "broker", "figure", "ratio_to_kafka", "aim", "result" }
-  NR == 2 { rate = $2; cpu = $5 }
-  NR > 2 {
-    print $1, "throughput", sprintf("%.2f", $2 / rate), "at least 1.0", ($2 >= rate ? "hit" : "miss")
-    print $1, "CPU per byte", sprintf("%.2f", $5 / cpu), "at most 0.7", ($5 <= 0.7 * cpu ? "hit" : "miss")
-  }' "$out/medians.tsv" | tee "$out/ratios.tsv"
+{
+  row broker figure ratio_to_kafka aim result
+  for broker in millrace millrace-no-fsync; do
+    row $broker throughput "$(judged_medians "$table" mib_per_s $broker kafka 'at least 1.0')"
+    row $broker 'CPU per byte' "$(judged_medians "$table" cpu_ns_per_byte $broker kafka 'at most 0.7')"
+  done
+} | tee "$out/ratios.tsv"
 echo "$(date -uIs): $SECONDS s, $runs runs of $duration s, $driver driver, $("$millrace" --version)," \
-  "$(basename "$lib"/kafka_*.jar .jar), $(nproc) cores" | tee "$out/manifest.txt"
+  "$(basename "$kafka_lib"/kafka_*.jar .jar), $(nproc) cores" | tee "$out/manifest.txt"

@@ -2,15 +2,16 @@
 # Measures broker CPU per record at maximum throughput, for Millrace and Apache Kafka with their
 # default settings, so both validate every record. The records are JSON of about 1 KiB, since the
 # bench's usual random bytes would not compress. Writes every run to OUT/runs.tsv and the medians
-# to OUT/medians.tsv. Needs Java, Maven, and `millrace` and `kafka` of
-# `cargo build --release --workspace` on the PATH. Takes about six minutes.
+# to OUT/medians.tsv. Needs Java, Maven, the ports 9892 and 9893, and `millrace` of
+# `cargo build --release` on the PATH. Takes about six minutes. For a quick check, lower RUNS (5),
+# DURATION (3 s) and PREHEAT (54 s of load on Kafka).
 set -euo pipefail
+# shellcheck source=bench/harness.sh
+source "$(dirname "$(realpath "$0")")/harness.sh"
 out=${1:?usage: validation.sh OUT}
-mkdir -p "$out"
-work=$(mktemp -d -p "$out")
-trap 'jobs -p | xargs -r kill; wait; rm -rf "$work"' EXIT
+runs=${RUNS:-5} duration=${DURATION:-3} preheat=${PREHEAT:-54}
+make_work_dir "$out"
 codecs=(none lz4 zstd)
-declare -A address=([millrace]=127.0.0.1:9792 [kafka]=127.0.0.1:9892) pid
 
 awk 'BEGIN {
   srand(1); split("view click search cart order login logout share", actions)
@@ -23,49 +24,41 @@ awk 'BEGIN {
   }
 }' > "$work/records"
 
-topics() { millrace topics "$2" --bootstrap-server "${address[$1]}" "${@:3}" > /dev/null; }
-await() { until topics "$1" list 2> /dev/null; do kill -0 $!; sleep 0.2; done; }
-
-# Broker, codec, seconds. Prints a row of runs.tsv, then lets the disk become idle.
+# Broker, codec, seconds. Prints a row of runs.tsv.
 load() {
   millrace bench load --bootstrap-server "${address[$1]}" --broker-pid "${pid[$1]}" --topic load \
     --mode produce --payload-file "$work/records" --compression-type "$2" --warmup 1 --duration "$3" |
     awk -v OFS='\t' -v broker="$1" -v codec="$2" '
       $1 == "records" { rate = $6 + 0 }
       $1 == "broker" { print codec, broker, rate, $2 }'
-  topics "$1" delete --topic load
-  sleep 1.5
-  sync
+  millrace topics delete --bootstrap-server "${address[$1]}" --topic load > /dev/null
 }
 
-# Codec, broker, column of runs.tsv.
-median() {
-  awk -v codec="$1" -v broker="$2" -v at="$3" '$1 == codec && $2 == broker { print $at }' \
-    "$out/runs.tsv" | sort -g | sed -n 3p
-}
+start_millrace millrace 0
+start_kafka kafka 9892
 
-millrace serve --listen "${address[millrace]}" --data-dir "$work/data" &> "$work/millrace.log" &
-pid[millrace]=$!
-await millrace
-kafka start "${address[kafka]#*:}" log.{segment.delete,initial.task}.delay.ms=500 > /dev/null &
-await kafka
-pid[kafka]=$(pgrep -P $! java)
-
-for codec in "${codecs[@]}" "${codecs[@]}"; do load kafka "$codec" 9 > /dev/null; done
+if ((preheat >= 6)); then
+  for codec in "${codecs[@]}" "${codecs[@]}"; do
+    load kafka "$codec" $((preheat / 6)) > /dev/null
+    drain
+  done
+fi
 load millrace none 2 > /dev/null
 
-printf 'codec\tbroker\trecords_per_s\tcpu_us_per_record\n' > "$out/runs.tsv"
-for _ in 1 2 3 4 5; do
+table=$out/runs.tsv
+row codec broker records_per_s cpu_us_per_record > "$table"
+for run in $(seq "$runs"); do
   for codec in "${codecs[@]}"; do
-    for broker in millrace kafka; do load "$broker" "$codec" 3 >> "$out/runs.tsv"; done
+    take_turns "$run" millrace kafka -- load "$codec" "$duration" >> "$table"
   done
 done
 
 {
   printf 'codec\tmillrace_per_s\tkafka_per_s\tmillrace_cpu_us\tkafka_cpu_us\tcpu_ratio\n'
   for codec in "${codecs[@]}"; do
-    echo "$codec" "$(median "$codec" millrace 3)" "$(median "$codec" kafka 3)" \
-      "$(median "$codec" millrace 4)" "$(median "$codec" kafka 4)" |
-      awk -v OFS='\t' '{ $6 = sprintf("%.2f", $4 / $5); print }'
+    ours=$(median "$table" cpu_us_per_record "$codec" millrace)
+    theirs=$(median "$table" cpu_us_per_record "$codec" kafka)
+    row "$codec" "$(median "$table" records_per_s "$codec" millrace)" \
+      "$(median "$table" records_per_s "$codec" kafka)" "$ours" "$theirs" "$(ratio "$ours" "$theirs")"
   done
 } | tee "$out/medians.tsv"

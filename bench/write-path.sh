@@ -28,6 +28,8 @@
 #   whose runs last TWELVE_DURATION (20 s) and KEYED_DURATION (30 s). PREHEAT (15 s) is the load on
 #   each new broker before a comparison with Kafka. SHARDS (1) is per node.
 set -euo pipefail
+# shellcheck source=bench/harness.sh
+source "$(dirname "$(realpath "$0")")/harness.sh"
 known='one|twelve|replicated|keyed|light|producers|cpu'
 usage="usage: write-path.sh OUT [$known]..."
 out=${1:?$usage}
@@ -38,23 +40,17 @@ for row in "${rows[@]}"; do
   [[ $row =~ ^($known)$ ]] || { echo "$usage" >&2; exit 1; }
   [[ ! $row =~ one|twelve ]] || programs+=(fio)
 done
-for program in "${programs[@]}" ${BROKER_BIN:+"$BROKER_BIN"} ${EARLIER_BIN:+"$EARLIER_BIN"}; do
-  command -v "$program" > /dev/null || { echo "cannot find the program $program" >&2; exit 1; }
-done
+require_programs "${programs[@]}" ${BROKER_BIN:+"$BROKER_BIN"} ${EARLIER_BIN:+"$EARLIER_BIN"}
 broker=$(command -v "${BROKER_BIN:-millrace}") shards=shards=${SHARDS:-1}
 rounds=${ROUNDS:-3} long_rounds=${LONG_ROUNDS:-1} duration=${DURATION:-5}
-mkdir -p "$out"
+make_work_dir "$out"
 out=$(realpath "$out")
-work=$(mktemp -d -p "$out")
-trap 'rm -rf "$work"' EXIT
 
-# Load, name of the Millrace, its binary, flags. Appends each run to the load's table. A run that
-# misses its schedule (exit code 3) is kept, and marked.
+# Load, name of the Millrace, its binary, flags. Appends each run to the load's table.
 measure() {
   local result=$out/$1/$2/result.json
-  millrace bench run --out "${result%/*}" --broker-binary "$3" --consumers 0 --warmup 1 "${@:4}" || [ $? = 3 ]
-  jq -e 'all(.targets[].delivery; .lost + .duplicated == 0)' "$result" > /dev/null ||
-    { echo "records were lost or duplicated; see $result" >&2; exit 1; }
+  bench_run --out "${result%/*}" --broker-binary "$3" --consumers 0 --warmup 1 "${@:4}"
+  check_delivery "$result"
   jq -r --arg load "$1" --arg ours "$2" '
     def rounded($unit): if . == null then "" else (. / $unit * 1000 | round) / 1000 end;
     (.targets[] | .name |= if startswith("kafka") then "Kafka" else $ours end),
@@ -131,42 +127,46 @@ producers() {
   paced producers --rate 5000 --producers 200 --linger-ms 0 --repetitions "$rounds" --duration "$duration"
 }
 
+# `Millrace` or `earlier`.
+measure_cpu() {
+  local binary=$broker
+  [ "$1" = Millrace ] || binary=$(command -v "$EARLIER_BIN")
+  measure cpu "$1" "$binary" --targets "millrace+$shards" --rate 20000 --linger-ms 0 \
+    --repetitions 1 --duration "$duration"
+}
+
 cpu() {
-  local flags=(--targets "millrace+$shards" --rate 20000 --linger-ms 0 --repetitions 1 --duration "$duration") round
   begin cpu
-  for ((round = 0; round < rounds; round++)); do
-    measure cpu Millrace "$broker" "${flags[@]}"
-    [ -z "${EARLIER_BIN:-}" ] || measure cpu earlier "$(command -v "$EARLIER_BIN")" "${flags[@]}"
-  done
+  alternate "$rounds" Millrace ${EARLIER_BIN:+earlier} -- measure_cpu
+}
+
+# Load, figure, reference, aim, and optionally a linger.ms to subtract from Millrace's figure.
+# Prints a line of ratios.tsv if Millrace was measured.
+compare() {
+  local figure=("$out/runs.tsv" "$2" "$1") linger=${5:-0} ours theirs cells=('not measured' '' '' '')
+  ours=$(median "${figure[@]}" Millrace) theirs=$(median "${figure[@]}" "$3")
+  [ -n "$ours" ] || return 0
+  ours=$(rounded 6 "$ours - $linger")
+  [ -z "$theirs" ] || cells=("$(spread "${figure[@]}" "$3" | with_range 0)"
+    "$(short_ratio "$ours" "$theirs")" "$4" "$(verdict "$ours" "$theirs" "$4")")
+  row "$1" "$2${5:+ beyond linger.ms}" "$(spread "${figure[@]}" Millrace | with_range "$linger")" \
+    "$3" "${cells[@]}" "$(count_of no "$out/runs.tsv" valid "$1")"
 }
 
 # Prints a line for each aim. A maximum meets its aim if either of its two lines does.
 ratios() {
-  jq -Rrn '
-    def median: sort | (.[(length - 1) / 2 | floor] + .[length / 2 | floor]) / 2;
-    def rounded: (. * 1000 | round) / 1000;
-    [inputs | split("\t")] as $runs
-    | def figures($load; $who; $figure): ($runs[0] | index($figure)) as $at
-        | [$runs[] | select(.[:2] == [$load, $who])[$at] | select(. != "") | tonumber];
-      def shown: "\(median | rounded) (\(min | rounded) to \(max | rounded))";
-      # `linger` is taken off our figure.
-      def aim($load; $figure; $reference; $bound; $times; $linger):
-        (figures($load; "Millrace"; $figure) | map(. - $linger)) as $ours
-        | figures($load; $reference; $figure) as $theirs | select($ours != [])
-        | [$load, $figure + if $linger > 0 then " beyond linger.ms" else "" end, ($ours | shown), $reference]
-          + if $theirs == [] then ["not measured", "", "", ""] else
-              (($ours | median) / ($theirs | median)) as $ratio
-              | [($theirs | shown), ($ratio * 100 | round) / 100, "at \($bound) \($times)",
-                if ($bound == "most") == ($ratio <= $times) then "hit" else "miss" end] end
-          + [[$runs[] | select(.[0] == $load and .[2] == "no")] | length];
-      ["load", "figure", "ours", "reference", "theirs", "ratio", "aim", "result", "invalid_runs"],
-      (["one", 0.8], ["twelve-16", 0.9], ["twelve-64", 0.9]
-        | aim(.[0]; "records_per_s"; "Kafka"; "least"; 1.2; 0), aim(.[0]; "records_per_s"; "floor"; "least"; .[1]; 0)),
-      aim("replicated"; "records_per_s"; "Kafka"; "least"; 2; 0),
-      aim("keyed"; "p50_ms"; "floor"; "most"; 3; 1), aim("keyed"; "p99_ms"; "floor"; "most"; 2; 0),
-      aim("light", "producers"; "p50_ms"; "floor"; "most"; 1.5; 0),
-      aim("cpu"; "cpu_us_per_record"; "earlier"; "most"; 1.1; 0)
-    | @tsv' "$out/runs.tsv"
+  local load
+  row load figure ours reference theirs ratio aim result invalid_runs
+  for load in one:0.8 twelve-{16,64}:0.9; do
+    compare "${load%:*}" records_per_s Kafka 'at least 1.2'
+    compare "${load%:*}" records_per_s floor "at least ${load#*:}"
+  done
+  compare replicated records_per_s Kafka 'at least 2'
+  compare keyed p50_ms floor 'at most 3' 1
+  compare keyed p99_ms floor 'at most 2'
+  compare light p50_ms floor 'at most 1.5'
+  compare producers p50_ms floor 'at most 1.5'
+  compare cpu cpu_us_per_record earlier 'at most 1.1'
 }
 
 for row in "${rows[@]}"; do
