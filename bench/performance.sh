@@ -1,0 +1,118 @@
+#!/usr/bin/env bash
+# Measures everything that docs/performance.md shows, with runs that are short enough for one hour.
+#
+#   performance.sh OUT [SECTION...]   runs these sections, or all
+#   performance.sh --list             prints each section's planned seconds and its command
+#
+# A section replaces the folder OUT/SECTION with its results, and saves what it printed there in
+# output.txt. Its command is added to OUT/commands.txt, and its planned and real duration to
+# OUT/sections.tsv. After a section fails, the others still run, and the exit code is 1.
+#
+# Needs what the sections' scripts need: Java 17, Maven, cargo, jq, fio, openssl, curl, SeaweedFS,
+# Python's confluent-kafka, 30 GB under OUT, root for `cuts`, and the programs of
+# `cargo build --release --workspace` on the PATH. MILLRACE_BIN names another `millrace`.
+# Variables in the environment, such as RUNS=5 or PREHEAT=60, override those of the plan.
+set -euo pipefail
+# shellcheck source=bench/harness.sh
+source "$(dirname "$(realpath "$0")")/harness.sh"
+sections=()
+declare -A planned_s=() commands=()
+
+# Section, seconds on two idle cores, variables and command. OUT stands for the section's folder.
+plan() { sections+=("$1") planned_s[$1]=$2 commands[$1]=${*:3}; }
+
+plan against-kafka 700 RUNS=3 against-kafka.sh OUT
+plan settings 100 millrace bench sweep --out OUT --rate 20000 --linger-ms 0 --consumers 0 \
+  --warmup 1 --duration 2 --repetitions 3 --vary durability=flushed,written --cpus shared \
+  --targets=millrace{,+millrace.journal.bytes=0,+listeners=per-core,+shards=1}
+plan write-path 570 DURATION=3 TWELVE_DURATION=10 KEYED_DURATION=10 \
+  write-path.sh OUT one twelve replicated keyed light producers
+plan producer-settings 360 PREHEAT=30 WARMUP=5 DURATION=5 \
+  producer-settings.sh OUT --quick --no-maximum
+plan fetch-cost 100 RUNS=3 DURATION=3 fetch-cost.sh OUT shards
+plan queue 120 RUNS=3 PREHEAT=30 RECORDS=500000 queue.sh OUT
+plan mirror 150 RUNS=3 PREHEAT=30 RECORDS=400000 mirror.sh OUT
+plan tiering 410 RUNS=3 DURATION=5 tiering.sh OUT
+plan startup 40 RUNS=3 startup.py OUT
+plan fail-over 300 KILLS=4 KAFKA_KILLS=1 RESTARTS=1 PARTITIONS=6 fail-over.sh OUT
+plan cuts 40 CUTS=4 fail-over.sh OUT cuts
+plan tls 110 RUNS=3 PREHEAT=30 tls.sh OUT
+plan transactions 100 RUNS=3 PREHEAT=30 DURATION=3 transactions.sh OUT
+plan epoll 50 RUNS=3 epoll-ratio.sh OUT
+plan scrape-cost 70 scrape-cost.sh
+plan compaction 110 compaction.sh OUT
+plan growth 90 growth.sh OUT
+
+usage() {
+  echo "usage: performance.sh OUT [SECTION...] | --list; the sections are: ${sections[*]}" >&2
+  exit 2
+}
+
+total_planned_s() {
+  local section total=0
+  for section; do total=$((total + ${planned_s[$section]})); done
+  echo "$total"
+}
+
+# Section. Returns the exit code of its command.
+run_section() {
+  local words word name command=()
+  read -ra words <<< "${commands[$1]}"
+  for word in "${words[@]}"; do
+    name=${word%%=*}
+    case $word in
+      OUT) command+=("$out/$1") ;;
+      [[:upper:]]*=*) command+=("$name=${!name:-${word#*=}}") ;;
+      *) command+=("$word") ;;
+    esac
+  done
+  echo "${command[*]}" >> "$out/commands.txt"
+  env "${command[@]}" 2>&1 | tee "$out/$1/output.txt"
+}
+
+case ${1:-} in
+  --list)
+    for section in "${sections[@]}"; do
+      row "$section" "${planned_s[$section]}" "${commands[$section]}"
+    done
+    row total "$(total_planned_s "${sections[@]}")"
+    exit
+    ;;
+  '' | -*) usage ;;
+esac
+out=$1
+shift
+[ $# -gt 0 ] || set -- "${sections[@]}"
+for section; do [[ $section && ${commands[$section]:-} ]] || usage; done
+require_programs "${MILLRACE_BIN:=millrace}"
+make_work_dir "$out"
+trap 'exit 130' INT
+
+# Some scripts take the binary from the PATH and others from MILLRACE_BIN, so both name the same.
+MILLRACE_BIN=$(realpath "$(command -v "$MILLRACE_BIN")")
+ln -s "$MILLRACE_BIN" "$work/millrace"
+export MILLRACE_BIN PATH=$work:$here:$PATH
+
+echo "# $(date -uIs), $(millrace --version), Linux $(uname -r), $(nproc) cores" >> "$out/commands.txt"
+[ -e "$out/sections.tsv" ] || row section planned_s real_s result > "$out/sections.tsv"
+failed=()
+for section; do
+  echo "== $section: planned for ${planned_s[$section]} s"
+  began=$SECONDS status=0 result=ok
+  rm -rf "${out:?}/$section"
+  mkdir "$out/$section"
+  drain
+  run_section "$section" || status=$?
+  # The sweep exits with 3 if a run has missed its schedule. The scripts keep such runs too.
+  if [ "$status" != 0 ] && [ "$section $status" != 'settings 3' ]; then
+    failed+=("$section") result="failed with exit code $status"
+  fi
+  real_s=$((SECONDS - began))
+  echo "== $section: $result after $real_s s, planned for ${planned_s[$section]} s"
+  row "$section" "${planned_s[$section]}" "$real_s" "$result" >> "$out/sections.tsv"
+done
+
+head -n 1 "$out/sections.tsv"
+tail -n $# "$out/sections.tsv"
+row total "$(total_planned_s "$@")" "$SECONDS"
+[ ${#failed[@]} = 0 ] || fail "these sections failed: ${failed[*]}; see $out/SECTION/output.txt"
