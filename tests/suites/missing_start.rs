@@ -85,3 +85,22 @@ fn a_stopped_replica_is_awaited_until_the_records_are_deleted() {
     assert_goes_on(&mut cluster, "awaited", 0);
     assert_goes_on(&mut cluster, "deleted", 2);
 }
+
+#[test]
+fn a_follower_is_not_copied_again_for_records_that_have_expired() {
+    let settings = [("log.segment.bytes", "1048576"), ("log.retention.check.interval.ms", "100")];
+    let mut cluster = Cluster::start_steady(&settings);
+    let retention = [("retention.ms", "-1"), ("retention.bytes", "1500000")];
+    cluster.create_topic("t", &[&[1, 2, 3]], &retention);
+    let value = "v".repeat(600_000);
+    (0..3).for_each(|_| _ = cluster.append("t", &[("", &value)]));
+    cluster.wait_for_isr("t", &[1, 2, 3]);
+    assert!(cluster.node(3).stop(Signal::Terminate).success());
+    let [expired, removed] = [1, 3].map(|id| cluster.node(id).segments("t-0").remove(0));
+    fs::remove_file(removed).expect("our own file");
+    cluster.append("t", &[("", &value)]);
+    eventually("the leader's first segment expires", || (!expired.exists()).then_some(()));
+    cluster.node(3).start();
+    cluster.wait_for_isr("t", &[1, 2, 3]);
+    assert!(!cluster.node(3).log().contains("copying t-0"), "{}", cluster.node(3).log());
+}

@@ -200,3 +200,25 @@ fn a_rebuild_gives_up_no_record_that_the_local_log_has() {
         assert!(tier(&bucket.settings(), &["verify"]).status.success());
     }
 }
+
+#[test]
+fn a_backup_keeps_the_segments_that_were_removed_from_the_disk() {
+    let bucket = Directory::new();
+    let mut broker = start(&bucket.settings(), &[AT_ONCE, ("log.cleaner.enable", "false")]);
+    try_create(broker.address(), TOPIC, &COMPACTED).expect("a topic");
+    append(broker.address(), 0..12);
+    wait_for_upload(broker.address(), TOPIC);
+    broker.stop(Signal::Terminate);
+    let dir = broker.data_dir().join(format!("{TOPIC}-0"));
+    fs::remove_file(dir.join(format!("{:020}.log", 0))).expect("our own file");
+    let parts = bucket.objects(TOPIC, ".part");
+    broker.restart();
+    eventually("it is a problem", || {
+        assert_eq!(bucket.objects(TOPIC, ".part"), parts);
+        bucket_problems(&broker.bootstrap()).contains("oldest segments are missing").then_some(())
+    });
+    broker.stop(Signal::Terminate);
+    fs::remove_dir_all(dir).expect("our own folder");
+    broker.restart();
+    assert_has(&broker, 0..12);
+}

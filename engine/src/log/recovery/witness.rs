@@ -66,8 +66,8 @@ pub(super) fn report_missing_start(dir: &Path, missing: &Range<Offset>) {
     assert!(first <= last, "an offset is missing");
     crate::notice!(
         error: "millrace: {dir}: the segments with the offsets {first} to {last} are missing; \
-         unless another replica has them, the partition goes on without these records; to delete \
-         old records, use `millrace topics delete-records`"
+         unless another replica has them, the partition goes on without these records; to put \
+         them back or to accept the loss, see \"Missing files\" in docs/reference/failures.md"
     );
 }
 

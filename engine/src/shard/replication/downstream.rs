@@ -16,6 +16,7 @@ use super::{
     calls::{Incoming, Response},
     feed::Feed,
     hosted,
+    missing_start::lacked_by_both,
 };
 use crate::{
     error::Kind,
@@ -299,24 +300,20 @@ impl<E: Env> Downstream<E> {
                 ToFollower::Truncate { session, epoch: epoch.0, end: end.0, log_start }
             }
         };
-        let replicator = self.shard.replicator();
-        if !replicator.missing_starts.admits(
-            &replicator.image(),
-            &partition,
-            (node, &follower),
-            verdict,
-        ) {
+        let (replicator, image) = (self.shard.replicator(), self.shard.replicator().image());
+        if !replicator.missing_starts.admits(&image, &partition, (node, &follower), verdict) {
             return false;
         }
         if let Some(LeaderEpoch(epoch)) = replicator.proofs.in_sync_since(partition.id)
-            && replicator.image().protocol_level() >= IN_SYNC_SINCE_LEVEL
+            && image.protocol_level() >= IN_SYNC_SINCE_LEVEL
         {
             self.push(ToFollower::InSyncSince { session, epoch }, &Chain::new());
         }
         self.push(answer, &Chain::new());
         if verdict == Verdict::Continue {
             let unverified_end = is_unverified.then_some(leader.start);
-            let feed = Feed::new(session, node, end, unverified_end, &partition, self);
+            let lacked = lacked_by_both(&image, &partition, node, start);
+            let feed = Feed::new(session, node, end, unverified_end, lacked, &partition, self);
             partition.update_leader(|leader, feeds| {
                 feeds
                     .extract_if(.., |old| old.follower() == node)

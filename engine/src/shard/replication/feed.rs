@@ -32,6 +32,8 @@ pub(super) struct Feed<E: Env> {
     /// The follower's records below this offset may differ from those that the leader had. It gets
     /// no others until it has deleted them.
     unverified_end: Cell<Option<Offset>>,
+    /// See [`super::missing_start::lacked_by_both`].
+    lacked_by_both: Offset,
     /// Whether it is in a queue of its link, or being read for.
     is_queued: Cell<bool>,
     has_ended: Cell<bool>,
@@ -47,6 +49,7 @@ impl<E: Env> Feed<E> {
         follower: NodeId,
         next: Offset,
         unverified_end: Option<Offset>,
+        lacked_by_both: Offset,
         partition: &Rc<Partition<E>>,
         downstream: &Rc<Downstream<E>>,
     ) -> Rc<Self> {
@@ -60,6 +63,7 @@ impl<E: Env> Feed<E> {
             sent: Cell::new((Offset(-1), Offset(-1))),
             sent_start: Cell::new(Offset(-1)),
             unverified_end: Cell::new(unverified_end),
+            lacked_by_both,
             is_queued: Cell::new(false),
             has_ended: Cell::new(false),
             lag: Cell::new(i64::MAX),
@@ -142,7 +146,9 @@ impl<E: Env> Feed<E> {
         if partition.tier().remote_records().is_some() || is_planted(AnyBug::ExpireByOwnView) {
             return log.offsets().log_start();
         }
-        log.requested_start().max(self.unverified_end.get().unwrap_or_default())
+        log.requested_start()
+            .max(self.unverified_end.get().unwrap_or_default())
+            .max(self.lacked_by_both)
     }
 
     /// Sends the next batches, which may be none, and asks for another turn if more are left.

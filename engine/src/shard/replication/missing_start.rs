@@ -76,6 +76,18 @@ impl MissingStarts {
     }
 }
 
+/// The `start` of a follower that is out of sync, if the leader has nothing older, and otherwise 0.
+/// Sent back, it deletes nothing, and spares a follower with a missing start a useless copy.
+pub(super) fn lacked_by_both<E: Env>(
+    image: &Image,
+    partition: &Partition<E>,
+    follower: NodeId,
+    start: Offset,
+) -> Offset {
+    let is_out = hosted(image, partition.id).is_some_and(|it| !it.is_electable(follower));
+    if is_out && start <= partition.log().offsets().log_start() { start } else { Offset(0) }
+}
+
 /// Has a follower copied again, unless the records that it is missing are below `leader_start`.
 /// Returns whether it had a missing start.
 pub(super) fn compare_with_leader<E: Env>(
