@@ -83,6 +83,12 @@ pub(crate) const SET_ASIDE_SEARCH_BYTES: usize = 1 << 30;
 /// One step of all copies that replace set-aside logs takes the free space divided by this.
 pub(crate) const COPY_STEP_SHARE: u64 = 4;
 
+/// One step takes at most so many bytes, or one segment, which keeps the pause after it short.
+pub(crate) const COPY_STEP_BYTES: u64 = 1 << 30;
+
+/// A leader delays compaction so long for a paused copy, which would otherwise start again.
+pub(crate) const COPY_PAUSE_MAX_MS: u64 = 120_000;
+
 /// A node remembers at least so many of the last deletions of topics and of its own replicas.
 pub(crate) const REMOVALS_KEPT: usize = 100_000;
 

@@ -6,6 +6,7 @@
 //! The controller raises that epoch when it refuses a proposal too, so a delayed copy is void.
 
 use crate::{
+    limits::COPY_PAUSE_MAX_MS,
     planted::{AnyBug, is_planted},
     types::{NodeId, Offset},
 };
@@ -55,6 +56,8 @@ struct Follower {
     /// The leader's end when the follower was last seen to keep up.
     target: Offset,
     lag_ms: u64,
+    /// How far its copy has come, and for how much longer a pause does not count as its end.
+    copy: (Offset, u64),
 }
 
 impl Follower {
@@ -69,6 +72,7 @@ impl Follower {
             log_start: UNKNOWN,
             target: UNKNOWN,
             lag_ms: 0,
+            copy: (UNKNOWN, 0),
         }
     }
 
@@ -123,6 +127,9 @@ impl Leader {
             let mut follower = known.map_or_else(|| Follower::new(node), |at| before.remove(at));
             (follower.is_in_isr, follower.registered) = (is_in_isr, registered);
             follower.is_joining &= follower.may_join();
+            if is_in_isr || registered.is_none() {
+                follower.copy.1 = 0;
+            }
             self.followers.push(follower);
         }
     }
@@ -174,9 +181,9 @@ impl Leader {
         self.followers.iter().filter(|it| it.is_in_isr).map(|it| it.lag_ms).max().unwrap_or(0)
     }
 
-    /// Whether a follower outside the ISR is copying the log.
+    /// Whether a follower outside the ISR is copying the log, or has paused its copy to free space.
     pub(crate) fn is_being_copied(&self) -> bool {
-        self.followers.iter().any(|follower| follower.subscribed.is_some() && !follower.is_in_isr)
+        self.followers.iter().any(|it| !it.is_in_isr && (it.subscribed.is_some() || it.copy.1 > 0))
     }
 
     /// The offset up to which the other replicas allow the high watermark to rise.
@@ -229,6 +236,9 @@ impl Leader {
             assert!(follower.subscribed.is_some(), "only a session acknowledges");
             follower.ack_end = follower.ack_end.max(ack_end);
             follower.log_start = log_start;
+            if !follower.is_in_isr && follower.copy.0 != ack_end {
+                follower.copy = (ack_end, COPY_PAUSE_MAX_MS);
+            }
         }
     }
 
@@ -242,6 +252,7 @@ impl Leader {
     ) -> Option<&Proposal> {
         assert!(high_watermark <= ack_end, "the leader is a member of the ISR");
         for follower in &mut self.followers {
+            follower.copy.1 = follower.copy.1.saturating_sub(elapsed_ms);
             let is_heard = follower.subscribed.is_some() && follower.ack_end != UNKNOWN;
             if is_heard && follower.ack_end >= follower.target {
                 // Within one tick it has stored all that the leader had at the tick before.
@@ -312,6 +323,21 @@ mod tests {
 
     fn ticks_until_proposal(leader: &mut Leader, committed: i64) -> Option<usize> {
         (0..50).find(|_| leader.tick(100, Offset(committed), Offset(10), LIMITS).is_some())
+    }
+
+    #[test]
+    fn a_paused_copy_delays_compaction_for_a_while_unless_its_broker_is_fenced() {
+        let [mut slow, mut fenced] = [(); 2].map(|()| leader(&assignment(0, false, 2)));
+        for leader in [&mut slow, &mut fenced] {
+            leader.unsubscribed(THREE);
+            assert!(leader.is_being_copied());
+        }
+        slow.tick(COPY_PAUSE_MAX_MS, Offset(10), Offset(10), LIMITS);
+        fenced.assign(&Assignment {
+            followers: vec![(THREE, false, None)],
+            ..assignment(1, false, 1)
+        });
+        assert!(!slow.is_being_copied() && !fenced.is_being_copied());
     }
 
     #[test]

@@ -38,15 +38,17 @@ pub(super) struct Rules {
     pub(super) compactable_end: Offset,
 }
 
-/// Why a walk over the directory has ended.
+/// What a comparison has found out about the directory.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// The replica's history includes all of it.
+    /// The replica has all of its records, or has deleted or replaced them.
     Included,
     /// The replica has not committed that far.
     Uncommitted,
     /// The replica has other batches, or ends earlier.
     Different,
+    /// The same, and a search for the records has reached a limit or cannot decode them.
+    Unsearchable,
 }
 
 /// One comparison of a directory with a replica.
@@ -77,19 +79,17 @@ impl<'a, E: Env> Comparison<'a, E> {
         self.safe_end
     }
 
-    /// Whether a replica that is in sync makes the whole directory unnecessary.
-    pub(super) async fn is_redundant(&mut self) -> Result<bool> {
-        match self.walk().await? {
-            Outcome::Included => return Ok(true),
-            Outcome::Uncommitted => return Ok(false),
-            Outcome::Different if self.known_difference().await?.is_some() => {}
-            Outcome::Different => {
-                let (path, text) = (self.path.join(DIFFERENCE_FILE), self.safe_end.0.to_string());
-                let _the_next_comparison_retries =
-                    self.disk.write_file(&path, text.as_bytes()).await;
-            }
+    /// The whole comparison, for a replica that is in sync.
+    pub(super) async fn walk_and_search(&mut self) -> Result<Outcome> {
+        let outcome = self.walk().await?;
+        if outcome != Outcome::Different {
+            return Ok(outcome);
         }
-        self.finds_the_rest().await
+        if self.known_difference().await?.is_none() {
+            let (path, text) = (self.path.join(DIFFERENCE_FILE), self.safe_end.0.to_string());
+            let _the_next_comparison_retries = self.disk.write_file(&path, text.as_bytes()).await;
+        }
+        self.search().await
     }
 
     /// Raises the safe end as far as the two logs agree.
@@ -133,22 +133,24 @@ impl<'a, E: Env> Comparison<'a, E> {
         Ok(if is_in_doubt { Outcome::Different } else { Outcome::Included })
     }
 
-    /// Whether the replica has or replaces each record after the safe end.
-    async fn finds_the_rest(&self) -> Result<bool> {
-        let Some(mut search) = self.wanted_records().await? else { return Ok(false) };
+    /// Looks for a copy or a replacement of each record after the safe end.
+    async fn search(&self) -> Result<Outcome> {
+        let Some(mut search) = self.wanted_records().await? else {
+            return Ok(Outcome::Unsearchable);
+        };
         let replica = Committed::new(self.context, self.log);
         let (mut from, mut read_bytes) = (search.first_offset(), 0);
         while !search.is_complete() && read_bytes < SET_ASIDE_SEARCH_BYTES {
             let batches = replica.read(from).await?;
-            let Some(end) = end_of(&batches) else { break };
+            let Some(end) = end_of(&batches) else { return Ok(Outcome::Different) };
             assert!(end > from, "each read advances");
             (from, read_bytes) = (end, read_bytes + batches.len());
             let bytes = batches.to_vec();
             let next = self.context.env().run_long(move || search.look_in(&bytes)).await;
-            let Some(next) = next else { return Ok(false) };
+            let Some(next) = next else { return Ok(Outcome::Unsearchable) };
             search = next;
         }
-        Ok(search.is_complete())
+        Ok(if search.is_complete() { Outcome::Included } else { Outcome::Unsearchable })
     }
 
     /// The records after the safe end, or `None` if they cannot all be searched for.

@@ -10,7 +10,10 @@ use super::comparison::{Comparison, Outcome, Rules};
 use crate::{
     error::{Error, Result},
     io::{Env, race},
-    limits::{COPY_STEP_SHARE, HEARTBEAT_INTERVAL, SET_ASIDE_BACKOFF, SET_ASIDE_LIST_INTERVAL},
+    limits::{
+        COPY_STEP_BYTES, COPY_STEP_SHARE, HEARTBEAT_INTERVAL, SET_ASIDE_BACKOFF,
+        SET_ASIDE_LIST_INTERVAL,
+    },
     log::{
         delete_directory,
         inspect::set_aside::{Entry, Reason},
@@ -18,7 +21,7 @@ use crate::{
     shard::{
         context::Context,
         directories::{Directories, identity},
-        partition::{Partition, table::Table},
+        partition::{Partition, settings, table::Table},
         replication::repair::Repairs,
     },
     types::{Offset, PartitionIndex, TopicPartition, owner::owner_in_cluster},
@@ -32,11 +35,20 @@ struct Kept {
     id: TopicPartition,
     /// Whether its `partition.metadata` names the topic. Otherwise only its name does.
     is_identified: bool,
-    /// When it is examined next, by the monotonic clock.
+    last: Examination,
+}
+
+/// What the last examination of a directory has left for the next one.
+#[derive(Default)]
+struct Examination {
+    /// When the next one is due, by the monotonic clock.
     due: Duration,
     backoff: Duration,
-    /// Whether the replica was behind last time, and its requested start. A change ends the pause.
-    examined_in: (bool, Offset),
+    was_behind: bool,
+    /// A deletion beyond this offset ends the pause.
+    awaited_start: Option<Offset>,
+    /// A search has given up at one of its limits, and would do so again.
+    is_search_futile: bool,
 }
 
 /// See the module.
@@ -121,8 +133,8 @@ impl<E: Env> Releaser<E> {
         };
         let topic = stored.or_else(|| self.context.image().topic(name).map(|it| it.id))?;
         let id = TopicPartition { topic, partition: PartitionIndex(*index) };
-        let (is_identified, (due, backoff, examined_in)) = (stored.is_some(), Default::default());
-        let kept = Kept { entry, at, id, is_identified, due, backoff, examined_in };
+        let kept =
+            Kept { entry, at, id, is_identified: stored.is_some(), last: Examination::default() };
         (owner_in_cluster(id, self.shards) == self.context.id()).then_some(kept)
     }
 
@@ -146,7 +158,11 @@ impl<E: Env> Releaser<E> {
         let mut next = Vec::new();
         for kept in all.iter().filter(|it| it.id == id) {
             // After an error the copy goes on without a limit.
-            next.extend(self.trim(kept, &partition, step_bytes).await.unwrap_or_default());
+            next.extend(
+                self.trim(kept, &partition, step_bytes.min(COPY_STEP_BYTES))
+                    .await
+                    .unwrap_or_default(),
+            );
         }
         limits.set(id, next.into_iter().min());
     }
@@ -193,18 +209,27 @@ impl<E: Env> Releaser<E> {
             true => log.failure().is_some(),
             false => partition.leads() || partition.subscription().is_some(),
         };
-        let state = (is_behind, log.requested_start());
-        let is_due = is_settled && (self.now() >= kept.due || kept.examined_in != state);
-        let Some(rules) = self.rules(kept, &partition).filter(|_| is_due) else { return Ok(false) };
-        kept.examined_in = state;
-        let mut comparison = Comparison::new(&self.context, kept.at, &kept.entry.path, &log, rules);
-        let is_redundant = match is_behind {
-            true => comparison.walk().await.map(|it| it == Outcome::Included),
-            false => comparison.is_redundant().await,
+        let (last, start) = (&kept.last, log.requested_start());
+        let has_news =
+            last.was_behind != is_behind || last.awaited_start.is_some_and(|it| it < start);
+        let is_due = is_settled && (has_news || self.now() >= last.due);
+        let Some(rules) = is_due.then(|| self.rules(kept, &partition)).flatten() else {
+            return Ok(false);
         };
-        kept.backoff = (kept.backoff * 2).clamp(SET_ASIDE_BACKOFF.0, SET_ASIDE_BACKOFF.1);
-        kept.due = self.now() + kept.backoff;
-        if is_redundant? {
+        let mut comparison = Comparison::new(&self.context, kept.at, &kept.entry.path, &log, rules);
+        let outcome = match is_behind || last.is_search_futile {
+            true => comparison.walk().await,
+            false => comparison.walk_and_search().await,
+        };
+        let backoff = (last.backoff * 2).clamp(SET_ASIDE_BACKOFF.0, SET_ASIDE_BACKOFF.1);
+        kept.last = Examination {
+            due: self.now() + backoff,
+            backoff,
+            was_behind: is_behind,
+            awaited_start: Some(comparison.safe_end()).filter(|end| *end >= start),
+            is_search_futile: last.is_search_futile || matches!(outcome, Ok(Outcome::Unsearchable)),
+        };
+        if outcome? == Outcome::Included {
             return Ok(self.is_intact(&partition));
         }
         self.remove_safe_segments(kept, &partition, &comparison).await.map(|()| false)
@@ -241,8 +266,9 @@ impl<E: Env> Releaser<E> {
         // The bucket may hold other records than a log that has diverged from it.
         let may_differ = reason == Reason::Diverged && image.is_tiered(topic);
         let shares_log_start = kept.is_identified && log.has_recorded_start() && !may_differ;
-        let compactable_end = match topic.config.min_compaction_lag_ms {
-            _ if !kept.is_identified || !topic.config.cleanup_policy.compact => Offset(0),
+        let settings = settings::in_force(&self.context, topic);
+        let compactable_end = match settings.min_compaction_lag_ms {
+            _ if !kept.is_identified || !settings.compact => Offset(0),
             0 => Offset(i64::MAX),
             _ => log.compacted_end(),
         };
