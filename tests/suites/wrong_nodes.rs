@@ -202,3 +202,17 @@ fn a_single_node_expires_new_records_after_its_clock_was_corrected() {
     wait_for_retention(&mut single, 1);
     assert_eq!(single.values("kept"), ["one", "two"]);
 }
+
+#[test]
+#[ignore = "timed: the controller must hear all nodes every five seconds"]
+fn half_of_the_clocks_are_no_majority_for_a_broker_that_hears_only_the_controller() {
+    let mut cluster = configure(4, 1, &OFTEN);
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    cluster.create_topic("orders", &[&[2]], &[]);
+    cluster.append("orders", &RECORDS);
+    let _clocks = [1, 2].map(|id| WrongClock::attach(cluster.node(id), 30));
+    [1, 2].into_iter().for_each(|id| restart(&mut cluster, id));
+    wait_for_retention(&mut cluster, 2);
+    assert_eq!(cluster.values("orders"), ["one", "two"]);
+}

@@ -16,7 +16,7 @@ use crate::{
     limits::CLOCK_READING_AGE_MS,
 };
 
-const NUMBERS: usize = 2 + 2 * Expiry::ALL.len();
+const NUMBERS: usize = 3 + 2 * Expiry::ALL.len();
 const ABSENT: i64 = -1;
 
 /// No real clock shows more, and sums of such times do not overflow.
@@ -29,6 +29,8 @@ pub(super) struct Reading {
     pub(super) clock: Option<i64>,
     /// The clock of most nodes, if it has the controller role and so hears them all.
     pub(super) common_clock: Option<i64>,
+    /// The earliest system clock that it hears.
+    pub(super) earliest_clock: Option<i64>,
     /// Its own defaults, if it is a broker.
     pub(super) defaults: Option<ExpiryDefaults>,
     /// The defaults that most brokers agree with, if it has the controller role.
@@ -37,7 +39,7 @@ pub(super) struct Reading {
 
 impl Reading {
     fn encode(&self, now_ms: i64) -> Chain {
-        let clocks = [self.clock, self.common_clock];
+        let clocks = [self.clock, self.common_clock, self.earliest_clock];
         let clocks = clocks.map(|it| it.map_or(ABSENT, |origin| (origin + now_ms).max(0)));
         let defaults = [self.defaults, self.common_defaults];
         let defaults = defaults.map(|it| it.unwrap_or([ABSENT; Expiry::ALL.len()]));
@@ -51,12 +53,12 @@ impl Reading {
             return Self::default();
         }
         payload.copy_to(0, words.as_flattened_mut());
-        let [clock, common_clock, rest @ ..] = words.map(i64::from_le_bytes);
-        let [clock, common_clock] =
-            [clock, common_clock].map(|ms| (0..TIME_MAX_MS).contains(&ms).then(|| ms - now_ms));
+        let [clock, common_clock, earliest_clock, rest @ ..] = words.map(i64::from_le_bytes);
+        let [clock, common_clock, earliest_clock] = [clock, common_clock, earliest_clock]
+            .map(|ms| (0..TIME_MAX_MS).contains(&ms).then(|| ms - now_ms));
         let defaults = |it: Option<&ExpiryDefaults>| it.copied().filter(|it| it[0] != ABSENT);
         let [defaults, common_defaults] = [rest.first_chunk(), rest.last_chunk()].map(defaults);
-        Self { clock, common_clock, defaults, common_defaults }
+        Self { clock, common_clock, earliest_clock, defaults, common_defaults }
     }
 }
 

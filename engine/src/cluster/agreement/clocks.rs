@@ -22,13 +22,11 @@ pub(super) struct Choice {
     pub(super) margin_ms: i64,
 }
 
-/// `common` is the last clock that most nodes have agreed with. `earliest` is the earliest clock
-/// that this node hears, or `None` while it waits to hear one.
-pub(super) fn choose(own: i64, common: Option<i64>, earliest: Option<i64>) -> Choice {
+/// `common` is the last clock that most nodes have agreed with. `slowest` is the earliest clock
+/// that may be right, or `None` while this node waits to hear a second one.
+pub(super) fn choose(own: i64, common: Option<i64>, slowest: Option<i64>) -> Choice {
     let replacement = common.filter(|it| !agree(own, *it));
     let used = replacement.unwrap_or(own);
-    // The majority can be wrong too, so nothing expires before the system clock agrees.
-    let slowest = common.map_or(earliest, |_| Some(own));
     let margin = |slowest| if agree(used, slowest) { 0 } else { (used - slowest).max(0) };
     Choice { replacement, margin_ms: slowest.map_or(NEVER, margin) }
 }
@@ -51,8 +49,8 @@ mod tests {
     #[test]
     fn nothing_expires_by_a_time_that_is_in_doubt() {
         let choice = |replacement, margin_ms| Choice { replacement, margin_ms };
-        assert_eq!(choose(5, Some(0), Some(-DAY)), choice(None, 0));
-        assert_eq!(choose(DAY, Some(0), None), choice(Some(0), 0));
+        assert_eq!(choose(5, Some(0), Some(5)), choice(None, 0));
+        assert_eq!(choose(DAY, Some(0), Some(DAY)), choice(Some(0), 0));
         assert_eq!(choose(0, Some(DAY), Some(0)), choice(Some(DAY), DAY));
         assert_eq!(choose(DAY, None, Some(0)), choice(None, DAY));
         assert_eq!(choose(DAY, None, None), choice(None, NEVER));

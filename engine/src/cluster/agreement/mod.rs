@@ -47,7 +47,7 @@ impl Agreement {
         heard.retain(|(id, _)| *id != own.0);
         let is_alone = view.members.iter().all(|it| !it.is_voter || it.id.node == own.0)
             && image.as_ref().is_some_and(|image| brokers(image).all(|it| it == own));
-        let common_clock = self.compare_clocks(&heard, is_alone);
+        let clocks = self.compare_clocks(&heard, is_alone);
         let config: &BrokerConfig = image.as_ref().map_or(&options.config, |it| it.config());
         let values = Expiry::ALL.map(|it| it.value_in(config));
         let hears_all = options.config.cluster.is_controller;
@@ -57,10 +57,9 @@ impl Agreement {
         };
         self.common_defaults = found.or(self.common_defaults);
         readings.set_own(Reading {
-            clock: None,
-            common_clock: common_clock.filter(|_| hears_all),
             defaults: options.registration.is_some().then_some(values),
             common_defaults: found.filter(|_| hears_all),
+            ..clocks
         });
         let defaults = Expiry::ALL.map(|it| match it.is_cluster_wide(config) {
             true => values[it as usize],
@@ -73,18 +72,24 @@ impl Agreement {
         }
     }
 
-    /// Sets the time of this process. Returns the clock of most nodes that it hears.
-    fn compare_clocks(&mut self, heard: &[(i32, Reading)], is_alone: bool) -> Option<i64> {
+    /// Sets the time of this process. Returns the clocks that it passes on.
+    fn compare_clocks(&mut self, heard: &[(i32, Reading)], is_alone: bool) -> Reading {
         let (options, own) = (self.node.options(), self.node.peers().readings().own_clock());
         let others = heard.iter().filter_map(|(id, it)| Some((*id, it.clock?)));
         let (ids, all): (Vec<_>, Vec<_>) =
             [(options.member.node.0, own)].into_iter().chain(others).unzip();
-        let of_most = clocks::of_most(&all);
-        let relayed = || heard.iter().filter_map(|(_, it)| it.common_clock).min();
-        let last = self.common_clock.filter(|_| !is_alone || !heard.is_empty());
-        self.common_clock = of_most.or_else(relayed).or(last);
-        let earliest = all.iter().copied().min().filter(|_| is_alone || !heard.is_empty());
-        let mut choice = clocks::choose(own, self.common_clock, earliest);
+        let of_most = clocks::of_most(&all).filter(|_| options.config.cluster.is_controller);
+        let current = of_most.or_else(|| heard.iter().filter_map(|(_, it)| it.common_clock).min());
+        self.common_clock =
+            current.or(self.common_clock.filter(|_| !is_alone || !heard.is_empty()));
+        let earliest = all.iter().copied().fold(own, i64::min);
+        let slowest = match current {
+            // The majority can be wrong too, so nothing expires before the system clock agrees.
+            Some(_) => Some(own),
+            None if heard.is_empty() && !is_alone => self.common_clock.map(|_| own),
+            None => heard.iter().filter_map(|(_, it)| it.earliest_clock).chain([earliest]).min(),
+        };
+        let mut choice = clocks::choose(own, self.common_clock, slowest);
         match (self.choice.replacement, choice.replacement) {
             (None, None) => {}
             // The delays of the network must not make the time go back and forth.
@@ -100,7 +105,7 @@ impl Agreement {
         let used = choice.replacement.unwrap_or(own);
         let wrong = ids.into_iter().zip(all).filter(|(_, it)| !clocks::agree(used, *it));
         options.status.set_clock_differences(wrong.map(|(id, it)| (id, it - used)).collect());
-        of_most
+        Reading { common_clock: of_most, earliest_clock: Some(earliest), ..Reading::default() }
     }
 
     /// `None` until a second broker has been heard, if the cluster has one.
@@ -121,10 +126,11 @@ impl Agreement {
         if floor.margin_ms == NEVER || self.common_defaults.is_none() {
             let text = "retention and compaction wait until this broker has compared its clock \
                         and its defaults with another broker; start one, or decommission those \
-                        that are gone for good";
+                        that are gone for good; to free space meanwhile, delete records, or set \
+                        both cleanup.policy=delete and retention.bytes on a topic";
             return Some(text.to_owned());
         }
-        if floor.margin_ms > 0 && self.common_clock.is_none() {
+        if floor.margin_ms > 0 && self.choice.replacement.is_none() {
             let text = "the clocks of the nodes differ and none has a majority, so retention goes \
                         by the earliest; `millrace cluster health` names them";
             return Some(text.to_owned());
