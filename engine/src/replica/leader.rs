@@ -169,6 +169,11 @@ impl Leader {
         in_sync >= self.min_isr && !self.has_eligible
     }
 
+    /// Whether enough replicas are on unfenced brokers to make up the minimum ISR.
+    pub(crate) fn may_reach_min_isr(&self) -> bool {
+        1 + self.followers.iter().filter(|it| it.registered.is_some()).count() >= self.min_isr
+    }
+
     /// Whether the leader should leave the ISR because of its own disk, which `is_full` or has
     /// stored nothing for twice as long as a follower may block. Enough others must remain.
     pub(crate) fn should_resign(&self, is_full: bool, limits: LagLimits) -> bool {

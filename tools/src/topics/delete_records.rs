@@ -50,8 +50,10 @@ impl DeleteRecords {
             }
         };
         let (mut output, mut rows, mut failed) = (Output::new(), Vec::new(), Vec::new());
-        for ((topic, partition), offset) in with_offsets(places)? {
-            match admin.delete_records(&topic, partition, offset) {
+        for ((topic, partition), result) in
+            admin.delete_records_of(&with_offsets(places)?.into_iter().collect_map())
+        {
+            match result {
                 Ok(start) if self.json => rows.push(Json::Object(vec![
                     ("topic", (&*topic).into()),
                     ("partition", partition.into()),

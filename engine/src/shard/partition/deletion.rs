@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::{
     io::Env,
     limits::DELETION_CATCH_UP,
+    replica::Leader,
     shard::{failure::Failure, partition::Partition},
     types::{LeaderEpoch, Offset},
 };
@@ -45,7 +46,7 @@ impl<'a, E: Env> Deletion<'a, E> {
             _ => return Err(Failure::OffsetOutOfRange),
         };
         let mut deleted = self.delete_committed(wanted).await?;
-        while deleted < wanted && !self.is_late() {
+        while deleted < wanted && !self.gives_up() {
             self.pause().await?;
             if self.committed() > deleted {
                 deleted = self.delete_committed(wanted).await?;
@@ -61,9 +62,11 @@ impl<'a, E: Env> Deletion<'a, E> {
         self.partition.log().offsets().high_watermark()
     }
 
-    fn is_late(&self) -> bool {
+    /// Whether the followers are down, or have had their time.
+    fn gives_up(&self) -> bool {
         let now_ns = self.partition.context().env().monotonic_ns();
         Duration::from_nanos(now_ns - self.began_ns) > DELETION_CATCH_UP
+            || self.partition.ask_leader(Leader::may_reach_min_isr) == Some(false)
     }
 
     async fn pause(&self) -> Result<(), Failure> {
@@ -93,7 +96,7 @@ impl<'a, E: Env> Deletion<'a, E> {
             match self.partition.ask_leader(|it| (it.is_deleted_below(start), it.has_min_isr())) {
                 None => return Err(Failure::NotOwner),
                 Some((true, _)) => break,
-                Some((_, false)) if self.is_late() => return Err(Failure::NotEnoughReplicas),
+                Some((_, false)) if self.gives_up() => return Err(Failure::NotEnoughReplicas),
                 Some(_) => self.pause().await?,
             }
         }

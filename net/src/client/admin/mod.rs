@@ -9,6 +9,7 @@ mod batches;
 mod browse;
 mod client_metrics;
 mod configs;
+mod deletions;
 mod elections;
 mod features;
 mod group_details;

@@ -8,7 +8,7 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{
-        Broker, Peer, errors::code_of_failure, fan_out::by_topic, filled,
+        Broker, Peer, errors::code_of_failure, fan_out::in_order, filled,
         internal_topics::is_internal, metadata_commands::Deadline,
     },
     limits,
@@ -30,10 +30,13 @@ pub(in crate::handler) async fn delete_records(
     // Kafka's limit is for the replicas: its own log it deletes from at once, whatever the limit.
     let timeout_ms = request.timeout_ms.max(limits::DELETION_WAIT_MIN_MS);
     let deadline = Deadline::after(broker, timeout_ms);
-    let named = request.topics.iter().map(|topic| (topic.name.as_str(), &topic.partitions[..]));
-    let delete = |(topic, partition)| delete(broker, topic, partition, deadline);
-    let results = by_topic(named, delete).await;
-    let topics = request.topics.iter().zip(results).map(|(topic, partitions)| {
+    let deletions = request.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(move |it| delete(broker, topic.name.as_str(), it, deadline))
+    });
+    // A partition that waits for its followers must not keep the others from freeing their disks.
+    let mut results = in_order(deletions, limits::DELETING_PER_SHARD).await.into_iter();
+    let topics = request.topics.iter().map(|topic| {
+        let partitions = results.by_ref().take(topic.partitions.len()).collect();
         filled!(DeleteRecordsTopicResult { name: topic.name.clone(), partitions: partitions })
     });
     filled!(DeleteRecordsResponse { topics: topics.collect() })

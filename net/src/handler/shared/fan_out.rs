@@ -45,7 +45,7 @@ where
 }
 
 /// Runs `queries`, `at_once` at a time. Returns their results in the same order.
-pub(super) async fn in_order<A>(
+pub(in crate::handler) async fn in_order<A>(
     queries: impl Iterator<Item = impl Future<Output = A>>,
     at_once: usize,
 ) -> Vec<A> {
