@@ -198,7 +198,7 @@ impl<E: Env> Pass<'_, E> {
     fn epoch_ends(&self, end: Offset) -> Vec<Offset> {
         let (state, is_replica) =
             (self.shared.state.borrow(), self.shared.volume.interruption().is_some());
-        let starts = state.epochs.entries().starts().iter().map(|(_, start)| *start);
+        let starts = state.epochs.entries().starts().iter().skip(1).map(|(_, start)| *start);
         starts.filter(|start| *start < end).chain([end]).filter(|_| is_replica).collect()
     }
 

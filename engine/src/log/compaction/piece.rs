@@ -51,8 +51,8 @@ pub(super) struct Rules {
     pub(super) delete_retention_ms: i64,
     /// First offsets of the batches that the producers' state names, ascending.
     pub(super) named: Vec<Offset>,
-    /// Where a replica's leader epochs end, ascending. The batch before each keeps its header, so
-    /// that a copy of the log still shows how far each epoch went.
+    /// Where a replica's leader epochs end, ascending. The batches on both sides keep their
+    /// headers, so that a copy of the log has the same boundaries and keeps them too.
     pub(super) epoch_ends: Vec<Offset>,
 }
 
@@ -164,12 +164,13 @@ pub(super) fn clean(
             continue;
         }
         let named = rules.named.binary_search(&header.base_offset).is_ok();
-        let ends_epoch = rules.epoch_ends.binary_search(&header.next_offset()).is_ok();
+        let is_boundary = |offset| rules.epoch_ends.binary_search(&offset).is_ok();
+        let bounds_epoch = is_boundary(header.base_offset) || is_boundary(header.next_offset());
         let horizon_ms = rules.now_ms.saturating_add(rules.delete_retention_ms);
         let remains = Remains {
             // Time is counted from when nothing older of the key is left.
             horizon_ms: (header.next_offset() <= rules.end).then_some(horizon_ms),
-            keep_empty: named || ends_epoch || header.next_offset() == last,
+            keep_empty: named || bounds_epoch || header.next_offset() == last,
             cap_bytes: DECOMPRESSED_BATCH_CAP_BYTES,
         };
         let is_aborted = rules.outcomes.is_aborted(&header);
