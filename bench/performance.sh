@@ -72,6 +72,7 @@ run_section() {
 
 case ${1:-} in
   --list)
+    row section seconds command >&2
     for section in "${sections[@]}"; do
       row "$section" "${planned_s[$section]}" "${commands[$section]}"
     done

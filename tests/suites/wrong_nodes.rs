@@ -151,6 +151,7 @@ fn the_defaults_of_one_broker_delete_nothing_but_those_of_all_brokers_do() {
     let mut cluster = start_with_records(1, &OFTEN);
     cluster.node(3).set("log.retention.minutes", "0");
     cluster.node(3).set("log.retention.bytes", "1");
+    cluster.node(3).set("num.partitions", "5");
     cluster.node(3).set("log.cleanup.policy", "compact,delete");
     restart(&mut cluster, 3);
     cluster.elect_preferred("orders");
@@ -158,6 +159,7 @@ fn the_defaults_of_one_broker_delete_nothing_but_those_of_all_brokers_do() {
     wait_for_retention(&mut cluster, 3);
     assert_eq!(cluster.values("orders"), ["one", "two", "three"]);
     wait_for_health(&cluster, true, "log.retention.ms is 0 on broker 3 and 604800000 on brokers");
+    wait_for_health(&cluster, true, "num.partitions is 1 on brokers 1,2 and 5 on broker 3");
     let change = [AlterOp::Set("log.retention.ms".into(), "1".into())];
     cluster.admin().alter_configs(&Resource::AllBrokers, &change).expect("a change");
     wait_until_empty(&mut cluster, "orders");

@@ -143,11 +143,10 @@ impl Diagnosis {
             match survey.brokers.get(&id) {
                 None => {
                     let advice = format!(
-                        "Start it. If its disk has died, give it an empty one. If it exits or \
-                         stays fenced, its log says why. Do not empty it then, because it may \
-                         have the last copy of records. If it is gone for good, move its \
-                         replicas away and unregister it: `millrace cluster decommission \
-                         --broker {id}`."
+                        "Start it. If it exits or stays fenced, its log says why. Give it an empty \
+                         disk only if the old one has died, because that may have the last copy of \
+                         records. If it is gone for good, move its replicas away and unregister \
+                         it: `millrace cluster decommission --broker {id}`."
                     );
                     self.add(
                         "broker_offline",
@@ -337,8 +336,8 @@ const OF_PARTITIONS: [(&str, &str, &str); 5] = [
     (
         "partitions_offline",
         "without a leader, so reads and writes fail",
-        "Bring back the replicas on BROKERS, with their latest disks. A single node's log names \
-         the remedy. If a cluster has lost those disks for good, or a partition still waits \
+        "Bring back the replicas on BROKERS, with their latest disks. If they run, read \
+         their logs. If a cluster has lost those disks for good, or a partition still waits \
          although all of them are back, `millrace topics elect-leaders --election-type unclean \
          --topic T --partition N` elects the best log that is left, which can lose acknowledged \
          records. Then reset the group offsets that lie beyond the new log end.",

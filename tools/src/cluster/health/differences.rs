@@ -11,8 +11,11 @@ use millrace_net::client::admin::ConfigEntry;
 use super::survey::Survey;
 use crate::cluster::layout::list;
 
-/// The settings that expire data and are no topic's default.
-const EXPIRIES: [&[Synonym]; 3] = [
+/// The settings that shape new topics or expire data, and that no topic setting overrides.
+const OTHER_DEFAULTS: [&[Synonym]; 6] = [
+    &[Synonym { name: "num.partitions", factor: 1 }],
+    &[Synonym { name: "default.replication.factor", factor: 1 }],
+    &[Synonym { name: "auto.create.topics.enable", factor: 1 }],
     &[Synonym { name: "offsets.retention.minutes", factor: 1 }],
     &[Synonym { name: "producer.id.expiration.ms", factor: 1 }],
     &[Synonym { name: "transactional.id.expiration.ms", factor: 1 }],
@@ -56,7 +59,7 @@ pub fn defaults(survey: &Survey) -> Vec<String> {
         let values = values.collect::<Vec<_>>().join(" and ");
         Some(format!("{name} is {values}. Give all brokers the same value."))
     };
-    TOPIC_DEFINITIONS.iter().map(|it| it.synonyms).chain(EXPIRIES).filter_map(note).collect()
+    TOPIC_DEFINITIONS.iter().map(|it| it.synonyms).chain(OTHER_DEFAULTS).filter_map(note).collect()
 }
 
 /// The value of the first synonym that is set, in a form that does not depend on its spelling.

@@ -55,7 +55,7 @@ impl Reason {
 
     pub(crate) fn explain(self, awaited: &[NodeId]) -> ElectionWait {
         let ids: Vec<_> = awaited.iter().map(|node| node.0.to_string()).collect();
-        let joined = ids.join(if self == Self::CompleteOffline { " or " } else { " and " });
+        let joined = ids.join(if self == Self::CompleteOffline { " or " } else { ", " });
         let is_plural = ids.len() > 1 && self != Self::CompleteOffline;
         let brokers = format!("broker{} {joined}", if is_plural { "s" } else { "" });
         let text = match self {
@@ -63,7 +63,7 @@ impl Reason {
                 "waiting for {brokers} to finish starting, because the election compares the logs"
             ),
             Self::BestNotReady => {
-                format!("waiting for {brokers} to be ready, because the best log is there")
+                format!("waiting for {brokers} to be ready, because the best log may be there")
             }
             Self::CompleteOffline => format!(
                 "waiting for {brokers} to come back, because no other replica is known to have \
