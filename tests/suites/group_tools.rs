@@ -15,7 +15,10 @@ use millrace_tests::{
     port::free_port,
     wire::Connection,
 };
-use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::{
+    ClientConfig, Offset, TopicPartitionList,
+    consumer::{BaseConsumer, CommitMode, Consumer},
+};
 
 /// A broker whose groups wait for nobody, with a topic of two partitions, "a" to "d" in the first
 /// and "e" in the second.
@@ -109,6 +112,24 @@ fn offsets_and_lags_are_shown_and_moved() {
     let chosen = ["groups", "reset-offsets", "--group", "g", "--topic", "line:0"];
     done(&broker, &[&chosen[..], &["--shift-by", "-2", "--execute"]].concat(), "");
     assert_eq!(consumed(&broker, "g", &["--exit-at-end"]), ["0c", "0d", "1f", "1g"]);
+}
+
+#[test]
+fn a_missing_group_hides_no_other_and_an_offset_beyond_the_end_is_named() {
+    let broker = start();
+    consumed(&broker, "g", &["--from-beginning", "--exit-at-end"]);
+    let (bootstrap, mut offsets) = (broker.bootstrap(), TopicPartitionList::new());
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", &bootstrap).set("group.id", "g");
+    let consumer: BaseConsumer = config.create().expect("valid settings");
+    offsets.add_partition_offset("line", 1, Offset::Offset(9)).expect("a valid offset");
+    consumer.commit(&offsets, CommitMode::Sync).expect("committed");
+    let output =
+        run(&["groups", "describe", "--group", "absent", "--group", "g", "-b", &bootstrap], "");
+    let [printed, said] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    assert_eq!((output.status.code(), table(&printed).len()), (Some(1), 2), "{output:?}");
+    assert!(said.contains("GROUP_ID_NOT_FOUND") && said.contains("line-1 is beyond"), "{said}");
+    assert!(!said.contains("line-0"), "{said}");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use millrace_net::client::{
     admin::{Admin, GroupDescription, GroupDetails, GroupKind, GroupMember, MemberDetails, Tasks},
     group::Partitions,
 };
+use millrace_net::wire::ErrorCode;
 
 use super::{
     kind::KindChoice,
@@ -70,8 +71,18 @@ impl Describe {
                 self.kind.or_consumer().name()
             );
         }
+        let mut missing = None;
         for id in ids {
-            let details = admin.group_details(&id, self.kind.named())?;
+            let details = match admin.group_details(&id, self.kind.named()) {
+                // The tables of the other groups are still printed. JSON is whole or absent.
+                Err(error) if error.code() == ErrorCode::GroupIdNotFound && !self.json => {
+                    if let Some(earlier) = missing.replace(error) {
+                        millrace_engine::notice!("millrace: {earlier}");
+                    }
+                    continue;
+                }
+                details => details?,
+            };
             let group = &details.group;
             if self.json {
                 objects.push(self.object(&mut admin, &details)?);
@@ -91,7 +102,11 @@ impl Describe {
                 table.print(&mut output)?;
             }
         }
-        if self.json { Json::List(objects).print() } else { output.flush() }
+        if self.json {
+            return Json::List(objects).print();
+        }
+        output.flush()?;
+        missing.map_or(Ok(()), |error| Err(error.into()))
     }
 
     /// Standard output holds only tables with rows, as with Kafka's tool.
@@ -115,7 +130,7 @@ impl Describe {
     fn offsets_table(&self, admin: &mut Admin, details: &GroupDetails) -> Outcome<Table> {
         let (group, rows) = (&details.group, rows(admin, details)?);
         let ages = self.ages(&rows)?;
-        say_stalls(group, &rows);
+        say_problems(group, &rows);
         if details.kind != GroupKind::Consumer {
             return Ok(tables::offsets(
                 details,
@@ -232,9 +247,15 @@ fn say_state(group: &GroupDescription) {
     }
 }
 
-fn say_stalls(group: &GroupDescription, rows: &[Row]) {
+fn say_problems(group: &GroupDescription, rows: &[Row]) {
     let id = &group.group_id;
-    for Row { topic, partition, stall, .. } in rows {
+    for Row { topic, partition, stall, offset, end, .. } in rows {
+        if end.is_some() && offset > end {
+            millrace_engine::notice!(
+                "millrace: the offset of group {id} in {topic}-{partition} is beyond the log end; \
+                 reset it, or the group skips new records"
+            );
+        }
         if let Some(cause) = stall {
             millrace_engine::notice!(
                 "millrace: group {id} is stalled in {topic}-{partition}: {cause}"
