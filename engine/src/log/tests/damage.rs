@@ -145,12 +145,6 @@ fn two_damaged_copies_of_the_durable_end_record_are_damage() {
     world.append(&log, &[b"goes on"]);
 }
 
-/// Every file of the log's directory.
-fn contents(world: &World) -> Vec<(String, Option<Vec<u8>>)> {
-    let names = world.sim.disk().names(dir());
-    names.into_iter().map(|name| (name.clone(), world.sim.disk().content(&file(&name)))).collect()
-}
-
 pub(super) fn remove(world: &World, names: &[String]) {
     let (disk, names) = (world.sim.disk(), names.to_vec());
     world.sim.block_on(async move {
@@ -213,12 +207,12 @@ fn damage_among_deleted_records_takes_no_other() {
     drop(log);
     let world = world.power_cut();
     world.sim.disk().edit(&file(LOG), |content| content.truncate(content.len() / 2));
-    let before = contents(&world);
     let (log, report) = world.open(&small_segments());
-    assert_eq!(report.damage.len(), 1, "{report:?}");
-    let refused = world.send(&log, &[b"no"], &BatchOptions::default());
-    assert!(matches!(refused, Err(AppendError::Failed(_))));
-    assert!(contents(&world) == before, "a file has changed");
+    assert!(report.damage.is_empty(), "{report:?}");
+    assert_eq!((log.offsets().log_start(), end(&log)), (Offset(20), Offset(21)));
+    world.append(&log, &[b"later"]);
+    assert_eq!(end(&log), Offset(22));
+    assert!(String::from_utf8_lossy(&world.read_all(&log)).contains("acknowledged"));
 }
 
 /// A start trusts sealed segments. A reader who asked for much got an error instead of the batches
