@@ -96,7 +96,7 @@ fn a_clock_that_is_ahead_expires_neither_records_nor_offsets() {
     wait_for_retention(&mut cluster, 3);
     assert_eq!(cluster.values("orders"), ["one", "two"]);
     assert_eq!(cluster.admin().group_offsets("billing").expect("the offsets"), committed);
-    wait_for_health(&cluster, false, "The clock of node 3 is 30days ahead of the other nodes.");
+    wait_for_health(&cluster, false, "The clock of node 3 is 30 days ahead of the other nodes.");
     clock.set_ahead(0);
     wait_for_health(&cluster, true, "is healthy");
     cluster.wait_for_equal_replicas("orders-0", &[1, 2, 3]);
@@ -126,7 +126,7 @@ fn a_clock_that_is_behind_backdates_nothing() {
     wait_for_retention(&mut cluster, 2);
     let stored = cluster.node(2).stored("stamped-0").unwrap_or_default();
     assert!(!stored.is_empty(), "the follower has taken the records for expired");
-    wait_for_health(&cluster, false, "The clock of node 3 is 30days behind the other nodes.");
+    wait_for_health(&cluster, false, "The clock of node 3 is 30 days behind the other nodes.");
     clock.set_ahead(0);
     cluster.create_topic("brief", &[&[3]], &[("retention.ms", "100")]);
     cluster.append("brief", &RECORDS);

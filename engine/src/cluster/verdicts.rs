@@ -82,7 +82,8 @@ impl Waits {
                 crate::notice!(
                     error: "millrace: no leader for {names}: {text}; if a disk is gone for good, \
                      elect the best running replica, and lose the records that it lacks, with \
-                     `millrace topics elect-leaders --election-type unclean --topic T --partition N`"
+                     `millrace topics elect-leaders --election-type unclean --topic T \
+                     --partition N`"
                 );
             } else {
                 crate::notice!(info: "millrace: no leader for {names}: {text}");

@@ -6,7 +6,6 @@
 //! The controller raises that epoch when it refuses a proposal too, so a delayed copy is void.
 
 use crate::{
-    limits::COPY_PAUSE_MAX_MS,
     planted::{AnyBug, is_planted},
     types::{NodeId, Offset},
 };
@@ -32,6 +31,8 @@ pub(crate) struct LagLimits {
     pub(crate) blocking_ms: u64,
     /// In any case.
     pub(crate) any_ms: u64,
+    /// A copy that stands still for this long no longer delays compaction.
+    pub(crate) copy_pause_ms: u64,
 }
 
 /// The followers that the leader wants in the ISR, each with its incarnation.
@@ -56,8 +57,10 @@ struct Follower {
     /// The leader's end when the follower was last seen to keep up.
     target: Offset,
     lag_ms: u64,
-    /// How far its copy has come, and for how much longer a pause does not count as its end.
-    copy: (Offset, u64),
+    /// How far its copy has come.
+    copied_end: Offset,
+    /// For how long that copy has stood still. `None` if it counts as ended.
+    copy_pause_ms: Option<u64>,
 }
 
 impl Follower {
@@ -72,7 +75,8 @@ impl Follower {
             log_start: UNKNOWN,
             target: UNKNOWN,
             lag_ms: 0,
-            copy: (UNKNOWN, 0),
+            copied_end: UNKNOWN,
+            copy_pause_ms: None,
         }
     }
 
@@ -128,7 +132,7 @@ impl Leader {
             (follower.is_in_isr, follower.registered) = (is_in_isr, registered);
             follower.is_joining &= follower.may_join();
             if is_in_isr || registered.is_none() {
-                follower.copy.1 = 0;
+                follower.copy_pause_ms = None;
             }
             self.followers.push(follower);
         }
@@ -188,7 +192,9 @@ impl Leader {
 
     /// Whether a follower outside the ISR is copying the log, or has paused its copy to free space.
     pub(crate) fn is_being_copied(&self) -> bool {
-        self.followers.iter().any(|it| !it.is_in_isr && (it.subscribed.is_some() || it.copy.1 > 0))
+        self.followers
+            .iter()
+            .any(|it| !it.is_in_isr && (it.subscribed.is_some() || it.copy_pause_ms.is_some()))
     }
 
     /// The offset up to which the other replicas allow the high watermark to rise.
@@ -241,8 +247,8 @@ impl Leader {
             assert!(follower.subscribed.is_some(), "only a session acknowledges");
             follower.ack_end = follower.ack_end.max(ack_end);
             follower.log_start = log_start;
-            if !follower.is_in_isr && follower.copy.0 != ack_end {
-                follower.copy = (ack_end, COPY_PAUSE_MAX_MS);
+            if !follower.is_in_isr && follower.copied_end != ack_end {
+                (follower.copied_end, follower.copy_pause_ms) = (ack_end, Some(0));
             }
         }
     }
@@ -257,7 +263,9 @@ impl Leader {
     ) -> Option<&Proposal> {
         assert!(high_watermark <= ack_end, "the leader is a member of the ISR");
         for follower in &mut self.followers {
-            follower.copy.1 = follower.copy.1.saturating_sub(elapsed_ms);
+            let paused_ms = follower.copy_pause_ms.map(|ms| ms.saturating_add(elapsed_ms));
+            assert!(paused_ms.is_none() || !follower.is_in_isr, "a copy ends in the ISR");
+            follower.copy_pause_ms = paused_ms.filter(|ms| *ms < limits.copy_pause_ms);
             let is_heard = follower.subscribed.is_some() && follower.ack_end != UNKNOWN;
             if is_heard && follower.ack_end >= follower.target {
                 // Within one tick it has stored all that the leader had at the tick before.
@@ -307,7 +315,7 @@ impl Leader {
 mod tests {
     use super::*;
 
-    const LIMITS: LagLimits = LagLimits { blocking_ms: 250, any_ms: 1_000 };
+    const LIMITS: LagLimits = LagLimits { blocking_ms: 250, any_ms: 1_000, copy_pause_ms: 60_000 };
     const TWO: NodeId = NodeId(2);
     const THREE: NodeId = NodeId(3);
 
@@ -337,7 +345,7 @@ mod tests {
             leader.unsubscribed(THREE);
             assert!(leader.is_being_copied());
         }
-        slow.tick(COPY_PAUSE_MAX_MS, Offset(10), Offset(10), LIMITS);
+        slow.tick(LIMITS.copy_pause_ms, Offset(10), Offset(10), LIMITS);
         fenced.assign(&Assignment {
             followers: vec![(THREE, false, None)],
             ..assignment(1, false, 1)

@@ -17,7 +17,14 @@ const HOMES: &[(&str, &[&str])] = &[
     ("rand", &["engine/src/cluster/quorum/runtime.rs"]),
     ("crc_fast", &["engine/src/crc.rs"]),
     ("crc32c", &["tests/"]),
-    ("siphasher", &["engine/src/log/compaction/map.rs", "engine/src/quota/clients.rs"]),
+    (
+        "siphasher",
+        &[
+            "engine/src/log/compaction/map.rs",
+            "engine/src/quota/clients.rs",
+            "engine/src/shard/directories/set_aside/search.rs",
+        ],
+    ),
     (
         "regex",
         &[
@@ -100,7 +107,9 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/suites/tune.rs",
             "tests/suites/tiered/",
             "tests/suites/cluster_operations.rs",
+            "tests/suites/changed_directories.rs",
             "tests/suites/cluster_health.rs",
+            "tests/suites/cluster_verdicts.rs",
         ],
     ),
     ("log_facade", &["engine/src/notice.rs", "tools/src/logging/"]),

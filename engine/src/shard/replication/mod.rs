@@ -66,7 +66,9 @@ use crate::{
         Env,
         link::{Link, Network},
     },
-    limits::{CLOCK_STEP_MAX, CUT_OFF_LAG_MS, HEARTBEAT_INTERVAL, PEER_CONNECTIONS_MAX},
+    limits::{
+        CLOCK_STEP_MAX, COPY_PAUSE_MAX_MS, CUT_OFF_LAG_MS, HEARTBEAT_INTERVAL, PEER_CONNECTIONS_MAX,
+    },
     meta::{Image, NO_LEADER, PartitionState},
     peer::control::{LogReport, PartitionAction, PartitionRequest},
     replica::{LagLimits, Leader},
@@ -375,7 +377,8 @@ impl<E: Env> Shard<E> {
         replicator.removed.borrow_mut().retain(|_, version| *version > applied);
         let cluster = &image.config().cluster;
         let blocking_ms = cluster.blocking_max_ms.max(replicator.vitals.grace_ms());
-        let limits = LagLimits { blocking_ms, any_ms: cluster.lag_max_ms };
+        let limits =
+            LagLimits { blocking_ms, any_ms: cluster.lag_max_ms, copy_pause_ms: COPY_PAUSE_MAX_MS };
         let (partitions, mut lag_ms) = (self.inner.partitions.all(), 0);
         replicator.vitals.tick();
         for partition in &partitions {

@@ -182,27 +182,11 @@ impl<E: Env> Subscription<E> {
                 }
             }
             ToFollower::Truncate { epoch, end, log_start, .. } => {
-                let own_end = log.epoch_end(LeaderEpoch(epoch)).map(|(_, end)| end);
-                let kept_end = own_end.unwrap_or_default().min(Offset(end));
-                if shard
-                    .replicator()
-                    .refusals
-                    .refuses_to_drop(&partition, kept_end.max(Offset(log_start)))
-                {
-                    return;
-                }
-                shard.replicator().proofs.judge_tail(
-                    &partition,
-                    kept_end.max(Offset(log_start)),
-                    self.leader_since.get(),
-                );
-                let point =
-                    replica::truncation_point(Offset(end), own_end, log.truncation_points());
-                let restart = RepairKind::Restart(Offset(log_start));
-                shard.replicator().repairs.schedule(
-                    &partition,
-                    point.map_or(restart, RepairKind::Truncate),
+                self.truncate(
                     shard,
+                    &partition,
+                    (LeaderEpoch(epoch), Offset(end)),
+                    Offset(log_start),
                 );
             }
             ToFollower::Records { high_watermark, log_start, .. } => {
@@ -230,8 +214,29 @@ impl<E: Env> Subscription<E> {
         }
     }
 
+    /// The leader's log starts at `start`, and the last epoch that both may share ends at `end`.
+    fn truncate(
+        &self,
+        shard: &Shard<E>,
+        partition: &Partition<E>,
+        (epoch, end): (LeaderEpoch, Offset),
+        start: Offset,
+    ) {
+        let (replicator, log) = (shard.replicator(), partition.log());
+        let own_end = log.epoch_end(epoch).map(|(_, end)| end);
+        let kept_end = own_end.unwrap_or_default().min(end).max(start);
+        if replicator.refusals.refuses_to_drop(partition, kept_end) {
+            return;
+        }
+        replicator.proofs.judge_tail(partition, kept_end, self.leader_since.get());
+        let point = replica::truncation_point(end, own_end, log.truncation_points());
+        let repair = point.map_or(RepairKind::Restart(start), RepairKind::Truncate);
+        replicator.repairs.schedule(partition, repair, shard);
+    }
+
     fn restart(&self, shard: &Shard<E>, partition: &Partition<E>, start: Offset) {
         let replicator = shard.replicator();
+        assert!(!partition.leads(), "only a follower discards its log");
         replicator.proofs.judge_log(&replicator.image(), partition, start, self.leader_since.get());
         shard.replicator().repairs.schedule(partition, RepairKind::Restart(start), shard);
     }

@@ -20,7 +20,7 @@ use crate::{
         DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
         DescribeLogDirsResult, DescribeLogDirsTopic,
     },
-    wire::{clocks, log_faults, queues, set_aside, tier_status},
+    wire::{clocks, log_faults, queues, set_aside, tier_status, typed::TaggedFields},
 };
 
 /// The partitions that a request names; `None` for all.
@@ -72,22 +72,27 @@ pub(in crate::handler) async fn describe_log_dirs(
         }
         results.push(result);
     }
-    let mut response = filled!(DescribeLogDirsResponse { results: results });
-    if tier_status::is_asked(&request.unknown_tagged_fields) {
+    let fields = status_fields(broker, &request.unknown_tagged_fields, is_first).await;
+    filled!(DescribeLogDirsResponse { results: results, unknown_tagged_fields: fields })
+}
+
+/// The status of the bucket, the clocks or the queues, whichever is `asked` for.
+async fn status_fields(broker: &Broker, asked: &TaggedFields, is_first: bool) -> TaggedFields {
+    if tier_status::is_asked(asked) {
         let mut status = broker.shard.tier_status().await;
         // The nodes of one host share their bucket.
         status.problems.retain(|_| is_first);
-        response.unknown_tagged_fields = tier_status::encode(Some(&status));
+        tier_status::encode(Some(&status))
     } else if let Some(status) = &broker.quorum
         && is_first
-        && clocks::is_asked(&request.unknown_tagged_fields)
+        && clocks::is_asked(asked)
     {
-        response.unknown_tagged_fields = clocks::encode(&status.clock_differences());
-    } else if is_first && queues::is_asked(&request.unknown_tagged_fields) {
-        response.unknown_tagged_fields =
-            queues::encode_stalls(&broker.shard.stalled_queues().await);
+        clocks::encode(&status.clock_differences())
+    } else if is_first && queues::is_asked(asked) {
+        queues::encode_stalls(&broker.shard.stalled_queues().await)
+    } else {
+        TaggedFields::default()
     }
-    response
 }
 
 /// The faulty logs of this node, in one result without a directory.

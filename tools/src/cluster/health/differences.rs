@@ -1,15 +1,12 @@
 //! Finds the nodes whose clocks or defaults differ from the others. It does no I/O.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_engine::config::{Synonym, TOPIC_DEFINITIONS};
 use millrace_net::client::admin::ConfigEntry;
 
 use super::survey::Survey;
-use crate::cluster::layout::list;
+use crate::cluster::layout::{counted, list};
 
 /// The settings that shape new topics or expire data, and that no topic setting overrides.
 const OTHER_DEFAULTS: [&[Synonym]; 6] = [
@@ -26,8 +23,7 @@ pub fn clocks(survey: &Survey) -> BTreeMap<i32, String> {
     let mut messages = BTreeMap::new();
     for (broker, response) in &survey.brokers {
         for &(node, ahead_ms) in response.iter().flat_map(|it| &it.clocks) {
-            let minutes = (ahead_ms.unsigned_abs() + 30_000) / 60_000;
-            let time = humantime::format_duration(Duration::from_secs(minutes * 60));
+            let time = rounded(ahead_ms.unsigned_abs());
             let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
             let other = match *broker == node {
                 true => "the other nodes".to_owned(),
@@ -40,6 +36,13 @@ pub fn clocks(survey: &Survey) -> BTreeMap<i32, String> {
         }
     }
     messages
+}
+
+/// A duration in the largest unit of which it has at least two.
+fn rounded(ms: u64) -> String {
+    let mut units = [(86_400_000, "day"), (3_600_000, "hour")].into_iter();
+    let (unit_ms, name) = units.find(|it| ms >= 2 * it.0).unwrap_or((60_000, "minute"));
+    counted(usize::try_from((ms + unit_ms / 2) / unit_ms).unwrap_or(usize::MAX), name)
 }
 
 /// A note for each default that differs. It is no problem, because a rolling restart that changes

@@ -63,6 +63,10 @@ fn round(state: &mut State, alive: &[i32]) -> (i32, Vec<i32>, Vec<i32>) {
     (partition.leader.0, ids(&partition.isr), ids(&partition.eligible))
 }
 
+fn hold(election: &Election<'_>, state: &mut PartitionState) {
+    election.decide(state).apply(state);
+}
+
 /// A log with these leader epochs, each with its end offset.
 fn replica_log(start: i64, committed: i64, epochs: &[(i32, i64)]) -> ReplicaLog {
     let mut epochs = epochs.iter().rev().map(|(epoch, end)| (LeaderEpoch(*epoch), Offset(*end)));
@@ -194,9 +198,16 @@ fn an_unclean_election_waits_for_a_slow_broker_that_may_have_the_best_log() {
             ..KnownLogs::default()
         };
         let mut partition = topic.partitions[0].clone();
-        Election { image: state.image(), topic, alive: &[NodeId(1)], logs, allows_unclean: true }
-            .decide(&partition)
-            .apply(&mut partition);
+        hold(
+            &Election {
+                image: state.image(),
+                topic,
+                alive: &[NodeId(1)],
+                logs,
+                allows_unclean: true,
+            },
+            &mut partition,
+        );
         partition.leader.0
     };
     assert_eq!(leader(&[(1, 10)], &[1, 3]), -1, "broker 3 has not reported");
@@ -217,9 +228,7 @@ fn a_log_that_extends_the_eligible_one_leads_in_its_place() {
     };
     let hold = |image: &Image, mut partition: PartitionState, logs: &KnownLogs| {
         let (alive, unclean_epoch) = (&[NodeId(1), NodeId(3)], partition.unclean_epoch);
-        Election { image, topic, alive, logs, allows_unclean: false }
-            .decide(&partition)
-            .apply(&mut partition);
+        hold(&Election { image, topic, alive, logs, allows_unclean: false }, &mut partition);
         assert_eq!(partition.unclean_epoch, unclean_epoch, "the election is clean");
         partition.leader.0
     };
@@ -285,9 +294,7 @@ fn a_longer_log_must_be_readable_and_have_all_first_records() {
         let reported = vec![(NodeId(1), other), (NodeId(2), ReplicaLog::Missing), (NodeId(3), own)];
         let logs = &KnownLogs { reported, ..KnownLogs::default() };
         let elected = [waiting.clone(), returned.clone()].map(|mut partition| {
-            Election { image, topic, alive, logs, allows_unclean: false }
-                .decide(&partition)
-                .apply(&mut partition);
+            hold(&Election { image, topic, alive, logs, allows_unclean: false }, &mut partition);
             partition.leader.0
         });
         assert_eq!(elected, leaders, "{why}");
@@ -302,9 +309,7 @@ fn a_longer_log_must_be_readable_and_have_all_first_records() {
         let reported = vec![(NodeId(1), running), (NodeId(2), fenced), (NodeId(3), own)];
         let (responding, mut partition) = (waiting.replicas.clone(), waiting.clone());
         let logs = &KnownLogs { reported, responding, ..KnownLogs::default() };
-        Election { image, topic, alive, logs, allows_unclean: false }
-            .decide(&partition)
-            .apply(&mut partition);
+        hold(&Election { image, topic, alive, logs, allows_unclean: false }, &mut partition);
         assert_eq!(partition.leader.0, leader, "{running:?} and {fenced:?}");
     }
     // Node 2 has reported its log, but cannot lead now.
@@ -318,9 +323,7 @@ fn a_longer_log_must_be_readable_and_have_all_first_records() {
         let reported = vec![(NodeId(1), running), (NodeId(2), absent), (NodeId(3), own)];
         let (logs, mut partition) =
             (&KnownLogs { reported, ..KnownLogs::default() }, returned.clone());
-        Election { image, topic, alive, logs, allows_unclean: false }
-            .decide(&partition)
-            .apply(&mut partition);
+        hold(&Election { image, topic, alive, logs, allows_unclean: false }, &mut partition);
         assert_eq!(partition.leader.0, leader, "{running:?} and {absent:?}");
     }
 }
@@ -353,9 +356,7 @@ fn a_truncated_last_replica_is_compared_with_all_others() {
             (&[NodeId(1), NodeId(3)], &KnownLogs { reported, ..KnownLogs::default() });
         let elected = [false, true].map(|allows_unclean| {
             let mut partition = waiting.clone();
-            Election { image, topic, alive, logs, allows_unclean }
-                .decide(&partition)
-                .apply(&mut partition);
+            hold(&Election { image, topic, alive, logs, allows_unclean }, &mut partition);
             assert!(partition.leader == NO_LEADER || partition.eligible.is_empty(), "{why}");
             partition.leader.0
         });
@@ -366,9 +367,7 @@ fn a_truncated_last_replica_is_compared_with_all_others() {
         let reported = vec![(NodeId(1), deposed), (NodeId(2), later), (NodeId(3), own)];
         let (alive, logs) = (&waiting.replicas, &KnownLogs { reported, ..KnownLogs::default() });
         let mut partition = waiting.clone();
-        Election { image, topic, alive, logs, allows_unclean: false }
-            .decide(&partition)
-            .apply(&mut partition);
+        hold(&Election { image, topic, alive, logs, allows_unclean: false }, &mut partition);
         assert_eq!(partition.leader.0, leader, "{own:?}");
     }
 }

@@ -242,6 +242,7 @@ impl<E: Env> Releaser<E> {
         comparison: &Comparison<'_, E>,
     ) -> Result<()> {
         assert_eq!(kept.id, partition.id, "the evidence is about this partition");
+        assert!(kept.entry.reason != Reason::Stray, "a stray stays whole");
         if !self.is_intact(partition) {
             return Ok(());
         }
