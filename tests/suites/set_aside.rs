@@ -44,7 +44,18 @@ fn count(dir: &Path, suffix: &str) -> usize {
 fn wait_for_releases(cluster: &mut Cluster, node: i32, count: usize) {
     let node = cluster.node(node);
     eventually("the releases", || {
-        (node.log().matches("released /").count() == count).then_some(())
+        (node.log().matches("released /").count() >= count).then_some(())
+    });
+}
+
+/// Waits until exactly these topics have a set-aside directory with this suffix, one each.
+fn wait_until_kept(dir: &Path, suffix: &str, topics: &[&str]) {
+    eventually(&format!("only {topics:?} are set aside"), || {
+        let entries = fs::read_dir(dir).expect("listed").flatten();
+        let names = entries.filter_map(|it| it.file_name().into_string().ok());
+        let mut kept: Vec<_> = names.filter(|it| it.ends_with(suffix)).collect();
+        kept.sort();
+        kept.iter().filter_map(|it| it.split('-').next()).eq(topics.iter().copied()).then_some(())
     });
 }
 
@@ -274,7 +285,7 @@ fn a_corrupt_replica_is_copied_and_released_although_the_budget_is_exceeded() {
     cluster.node(2).start();
     cluster.wait_for_isr("t", &[1, 2]);
     wait_for_releases(&mut cluster, 2, 2);
-    assert_eq!(count(&data, "-corrupt"), 0);
+    wait_until_kept(&data, "-corrupt", &[]);
     assert!(Path::new(&path).exists());
 }
 
@@ -393,8 +404,8 @@ fn records_that_a_restored_leader_lacks_stay_until_they_are_resent_replaced_or_d
     cluster.node(3).start();
     wait_for_comparisons(&follower, topics.len());
     for (released, topic) in topics.into_iter().enumerate() {
-        let kept: Vec<_> = list(&follower).into_iter().map(|mut row| row.remove(0)).collect();
-        assert_eq!(kept, topics[released..]);
+        // The compacted log is also copied again, and its committed part is released at once.
+        wait_until_kept(&follower, "-diverged", &topics[released..]);
         match topic {
             "replaced" => _ = cluster.append(topic, &[("key", "newer")]),
             "resent" => _ = cluster.send(topic, &precious),
@@ -404,8 +415,8 @@ fn records_that_a_restored_leader_lacks_stay_until_they_are_resent_replaced_or_d
                 link.and_then(|mut it| it.delete_topic(topic)).expect("deleted");
             }
         }
-        wait_for_releases(&mut cluster, 3, released + 1);
     }
+    wait_until_kept(&follower, "-diverged", &[]);
 }
 
 #[test]
