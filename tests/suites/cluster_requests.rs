@@ -5,13 +5,16 @@ use std::{
     net::SocketAddr,
 };
 
-use millrace_net::wire::{
-    ErrorCode, Grouped, Item, Topic,
-    fetch::{FetchPartition, FetchRequest},
-    typed::{
-        consumer_group_describe::ConsumerGroupDescribeRequest,
-        share_group_describe::ShareGroupDescribeRequest,
-        streams_group_describe::StreamsGroupDescribeRequest,
+use millrace_net::{
+    client::admin::{AlterOp, Resource},
+    wire::{
+        ErrorCode, Grouped, Item, Topic,
+        fetch::{FetchPartition, FetchRequest},
+        typed::{
+            consumer_group_describe::ConsumerGroupDescribeRequest,
+            share_group_describe::ShareGroupDescribeRequest,
+            streams_group_describe::StreamsGroupDescribeRequest,
+        },
     },
 };
 use millrace_tests::{
@@ -105,11 +108,10 @@ fn a_missing_group_is_told_from_one_of_another_type() {
 fn no_position_in_the_quorum_is_beyond_the_leaders_log_end() {
     let mut cluster = Cluster::start_steady(&[]);
     let brokers = cluster.brokers();
-    for round in 0..10 {
-        tool(
-            brokers[0],
-            &format!("configs alter --client c{round} --add-config producer_byte_rate=1"),
-        );
+    let mut admin = cluster.admin();
+    for round in 1..=20 {
+        let change = AlterOp::Set("log.cleaner.backoff.ms".into(), format!("{round}000"));
+        admin.alter_configs(&Resource::AllBrokers, &[change]).expect("changed");
         for broker in &brokers {
             let quorum =
                 eventually("a leader", || Some(quorum_at(*broker)).filter(|it| it.leader > 0));

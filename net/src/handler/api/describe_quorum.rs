@@ -186,3 +186,26 @@ fn unknown(version: i16, request: DescribeQuorumRequest) -> DescribeQuorumRespon
     });
     filled!(DescribeQuorumResponse { topics: topics.collect() })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn positions_are_bounded_only_by_a_leader() {
+        for (leader_id, heard, shown) in [
+            (0, [37, 39, 36], [38, 38, 36]),
+            (0, [40, -1, 41], [40, -1, 40]),
+            (1, [38, -1, 39], [38, 38, 38]),
+            (-1, [37, 39, 41], [37, 39, 41]),
+        ] {
+            let state = |(id, end)| filled!(ReplicaState { replica_id: id, log_end_offset: end });
+            let mut quorum = filled!(PartitionData { leader_id: leader_id, high_watermark: 38 });
+            quorum.current_voters = (0..).zip(heard).map(state).collect();
+            quorum.observers = quorum.current_voters.split_off(2);
+            bound_by_leader(&mut quorum);
+            let members = quorum.current_voters.iter().chain(&quorum.observers);
+            assert!(members.map(|it| it.log_end_offset).eq(shown), "{quorum:?}");
+        }
+    }
+}
