@@ -173,6 +173,13 @@ impl<O> Accumulator<O> {
         (&self.queues[slot].topic, self.queues[slot].partition)
     }
 
+    /// Whether the partition has an open batch with room for `record`.
+    pub(super) fn fits(&self, slot: usize, record: &NewRecord<'_>) -> bool {
+        let last = self.queues[slot].batches.back();
+        last.filter(|it| !it.is_sealed() && it.stamp.is_none())
+            .is_some_and(|batch| batch.builder.size_with_bytes(record) <= self.batch_size)
+    }
+
     /// Adds a record to a partition at `now`, and takes `owner` if the record is queued.
     ///
     /// # Errors

@@ -214,11 +214,11 @@ impl<T> DirectProducer<T> {
     ) -> Result<bool> {
         let (topic, value) = (&*self.topics[self.next_topic], Some(value));
         let place = ProducerRecord { topic, key, value, ..ProducerRecord::default() };
-        let slot = slot_of(&mut self.state, &place)?;
         if now >= self.timestamp.1 {
             self.timestamp = (wall_ms(), now + TIMESTAMP_LASTS);
         }
         let record = NewRecord { timestamp_ms: self.timestamp.0, key, value, headers };
+        let slot = slot_of(&mut self.state, &place, &record)?;
         let is_queued =
             self.state.queues.add(now, slot, &record, &mut Some(ticket))? != Added::Full;
         if is_queued {

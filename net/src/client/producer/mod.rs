@@ -123,7 +123,7 @@ impl Producer {
             headers: record.headers,
         };
         let mut state = self.known_topic(record.topic, deadline)?;
-        let slot = slot_of(&mut state, record)?;
+        let slot = slot_of(&mut state, record, &encoded)?;
         loop {
             if state.stopped {
                 return Err(closed());
@@ -277,13 +277,23 @@ impl Drop for Producer {
     }
 }
 
-fn slot_of<O>(state: &mut State<O>, record: &ProducerRecord<'_>) -> Result<usize> {
+fn slot_of<O>(
+    state: &mut State<O>,
+    record: &ProducerRecord<'_>,
+    encoded: &NewRecord<'_>,
+) -> Result<usize> {
     let Some(topic) = state.topics.get_mut(record.topic) else { return Err(closed()) };
     let count = topic.slots.len();
     let chosen = record.partition.or_else(|| {
         let size = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
         let partitions = u32::try_from(count).unwrap_or(u32::MAX);
-        topic.partitioner.choose(record.key, size, partitions, &topic.available)
+        let fits = |partition: u32| {
+            let slot = topic.slots.get(partition as usize);
+            record.key.is_none() && slot.is_some_and(|slot| state.queues.fits(*slot, encoded))
+        };
+        let unfinished = topic.partitioner.finish_batch(size, fits);
+        unfinished
+            .or_else(|| topic.partitioner.choose(record.key, size, partitions, &topic.available))
     });
     let index = chosen.and_then(|partition| usize::try_from(partition).ok());
     index.and_then(|index| topic.slots.get(index)).copied().ok_or_else(|| {
