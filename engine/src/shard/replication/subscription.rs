@@ -236,7 +236,8 @@ impl<E: Env> Subscription<E> {
 
     fn restart(&self, shard: &Shard<E>, partition: &Partition<E>, start: Offset) {
         let replicator = shard.replicator();
-        assert!(!partition.leads(), "only a follower discards its log");
+        let follows = !partition.leads() || is_planted(AnyBug::FollowOldLeader);
+        assert!(follows, "only a follower discards its log");
         replicator.proofs.judge_log(&replicator.image(), partition, start, self.leader_since.get());
         shard.replicator().repairs.schedule(partition, RepairKind::Restart(start), shard);
     }
