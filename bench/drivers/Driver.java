@@ -18,6 +18,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.ToDoubleFunction;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.Callback;
@@ -25,6 +26,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerConfig;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
+import org.apache.kafka.common.Metric;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
@@ -33,7 +35,7 @@ import org.apache.kafka.common.utils.internals.AppInfoParser;
 /** Apache Kafka's Java client as a driver of `millrace bench`; README.md has the protocol. */
 public final class Driver {
     static final long READY = 0, ACKNOWLEDGED = 1, FAILED = 2, DELIVERED = 3, DONE = 4, ERROR = 5;
-    static final long SETTINGS = 6;
+    static final long SETTINGS = 6, REQUESTS = 7;
     static final long FLUSH_NS = 100_000_000, WORK_CREDIT_NS = 1_000_000, PRODUCER_OFFSET = 7_919;
     static final String STAMP_HEADER = "stamp";
     static final List<String> REPORTED = List.of("acks", "linger.ms", "batch.size", "compression.type",
@@ -135,6 +137,21 @@ public final class Driver {
         }
     }
 
+    /** The client has averages, but no counts, of its Produce requests and batches. */
+    void tellRequests(Iterable<? extends Metric> metrics) throws IOException {
+        Map<String, Double> all = new HashMap<>();
+        for (Metric metric : metrics) {
+            if (metric.metricValue() instanceof Double value) all.put(metric.metricName().name(), value);
+        }
+        ToDoubleFunction<String> of = name -> all.getOrDefault(name, 0.0);
+        double records = of.applyAsDouble("record-send-total");
+        double requests = records / of.applyAsDouble("records-per-request-avg");
+        double batches = of.applyAsDouble("byte-total") / of.applyAsDouble("batch-size-avg");
+        double throttledMs = requests * of.applyAsDouble("produce-throttle-time-avg");
+        tell(null, REQUESTS, Math.round(requests), Math.round(batches), Math.round(records),
+                Math.round(throttledMs), Math.round(of.applyAsDouble("produce-throttle-time-max")));
+    }
+
     /** The client only asks endpoints that a system property lists. */
     static synchronized void allowTokenEndpoint(Object url) {
         String name = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
@@ -216,6 +233,7 @@ public final class Driver {
         long stamp = number(".stamp"), keys = number(".keys");
         boolean hasStampHeader = order.containsKey(".stamp-header");
         var bytes = new ByteArraySerializer();
+        config.put("metrics.sample.window.ms", Duration.ofDays(7).toMillis());
         try (var producer = new KafkaProducer<>(config, bytes, bytes)) {
             producer.partitionsFor(topic);
             tellSettings();
@@ -231,6 +249,8 @@ public final class Driver {
                 ticket.acceptedNs = nowNs();
             }
             if (isAbandoned) producer.close(Duration.ZERO);
+            else producer.flush();
+            tellRequests(producer.metrics().values());
         }
         tell(null, DONE, sequence);
         // Closing a socket with an unread schedule would reset it, and could discard the last events.

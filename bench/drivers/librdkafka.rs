@@ -13,7 +13,7 @@ use std::{
 };
 
 use rdkafka::{
-    ClientConfig, ClientContext, Message, Offset, TopicPartitionList,
+    ClientConfig, ClientContext, Message, Offset, Statistics, TopicPartitionList,
     client::OAuthToken,
     consumer::{BaseConsumer, Consumer, ConsumerContext},
     error::RDKafkaErrorCode,
@@ -31,6 +31,7 @@ const DELIVERED: u64 = 3;
 const DONE: u64 = 4;
 const ERROR: u64 = 5;
 const SETTINGS: u64 = 6;
+const REQUESTS: u64 = 7;
 
 const PRODUCER_OFFSET: u64 = 7_919;
 const STAMP_HEADER: &str = "stamp";
@@ -85,6 +86,8 @@ struct Client {
     output: Mutex<(BufWriter<TcpStream>, u64)>,
     abandoned: OnceLock<()>,
     start: OnceLock<Instant>,
+    /// The REQUESTS event, as of the last statistics.
+    requests: Mutex<[u64; 6]>,
 }
 
 fn serve(socket: TcpStream, secret: &str) -> Result {
@@ -95,8 +98,13 @@ fn serve(socket: TcpStream, secret: &str) -> Result {
     let lines = input.by_ref().take(ORDER_BYTES_MAX).lines();
     let order = lines.map_while(|line| pair(line.ok()?)).collect();
     let output = Mutex::new((BufWriter::with_capacity(64 << 10, socket), 0));
-    let client =
-        Arc::new(Client { order, output, abandoned: OnceLock::new(), start: OnceLock::new() });
+    let client = Arc::new(Client {
+        order,
+        output,
+        abandoned: OnceLock::new(),
+        start: OnceLock::new(),
+        requests: Mutex::new([REQUESTS, 0, 0, 0, 0, 0]),
+    });
     if client.text(".secret")? != secret {
         return Ok(());
     }
@@ -204,6 +212,22 @@ struct Reports(Arc<Client>);
 impl ClientContext for Reports {
     const ENABLE_REFRESH_OAUTH_TOKEN: bool = true;
 
+    /// The windows of the statistics start again each time, but the request counts do not.
+    fn stats(&self, stats: Statistics) {
+        let mut event = self.0.requests.lock().unwrap_or_else(PoisonError::into_inner);
+        let [_, requests, batches, records, total_ms, longest_ms] = &mut *event;
+        let sent = stats.brokers.values().filter_map(|it| it.req.get("Produce"));
+        *requests = sent.sum::<i64>().unsigned_abs();
+        for topic in stats.topics.values() {
+            *batches += topic.batchcnt.cnt.unsigned_abs();
+            *records += topic.batchcnt.sum.unsigned_abs();
+        }
+        for throttle in stats.brokers.values().filter_map(|it| it.throttle.as_ref()) {
+            *total_ms += throttle.sum.unsigned_abs();
+            *longest_ms = throttle.max.unsigned_abs().max(*longest_ms);
+        }
+    }
+
     /// There is one token for the whole load, and the broker decides when it has expired.
     fn generate_oauth_token(&self, _: Option<&str>) -> Result<OAuthToken> {
         let expiry = SystemTime::now().duration_since(UNIX_EPOCH)? + TOKEN_LIFETIME;
@@ -231,8 +255,10 @@ impl ProducerContext for Reports {
 }
 
 fn produce(client: &Arc<Client>, input: &mut Input) -> Result {
-    let producer: ThreadedProducer<_> =
-        client.config().create_with_context(Reports(client.clone()))?;
+    let producer: ThreadedProducer<_> = client
+        .config()
+        .set("statistics.interval.ms", "1000")
+        .create_with_context(Reports(client.clone()))?;
     let (topic, has_stamp_header) = (client.text(".topic")?, client.text(".stamp-header").is_ok());
     producer.client().fetch_metadata(Some(topic), METADATA_TIMEOUT)?;
     let (stamp, keys) = (client.number(".stamp")?, client.number(".keys")?);
@@ -281,6 +307,7 @@ fn produce(client: &Arc<Client>, input: &mut Input) -> Result {
         thread::sleep(FULL_PAUSE);
     }
     drop(producer);
+    client.tell(*client.requests.lock().unwrap_or_else(PoisonError::into_inner), None)?;
     client.tell([DONE, sequence, 0, 0, 0, 0], None)?;
     // Closing a socket with an unread schedule would reset it, and could discard the last events.
     Ok(io::copy(input, &mut io::sink()).map(drop)?)

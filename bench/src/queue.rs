@@ -9,7 +9,7 @@ use millrace_net::client::{
     share::{Acknowledgement, ShareConfig, ShareConsumer},
 };
 
-use crate::settings::setting;
+use crate::settings::{consumer_lacks, setting};
 
 /// The consumer property that asks for a share group. Only the benchmark has it.
 const PROPERTY: &str = "group.protocol=share";
@@ -25,7 +25,7 @@ pub(crate) fn config(servers: &str, group: &str, properties: &[String]) -> Resul
     "millrace-bench".clone_into(&mut config.client.client_id);
     for property in properties.iter().filter(|it| *it != PROPERTY) {
         let (name, value) = setting("--consumer-property", property)?;
-        if name != "group.id" && !ClientSecurity::is_setting(name) {
+        if name != "group.id" && !ClientSecurity::is_setting(name) && !consumer_lacks(name) {
             config.set(name, value)?;
         }
     }

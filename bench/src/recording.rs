@@ -6,6 +6,7 @@
 
 mod gaps;
 mod moments;
+mod requests;
 mod sketch;
 pub mod truth;
 
@@ -13,6 +14,7 @@ use std::{fmt::Display, time::Duration};
 
 pub use gaps::{Gaps, Partition};
 pub use moments::Moments;
+pub use requests::Requests;
 use sketch::Sketch;
 
 use serde::{Deserialize, Serialize};

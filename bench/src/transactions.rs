@@ -69,14 +69,9 @@ impl Committer {
         Ok(Self { producer, limits, open: None, latency, last_commit: None, committing })
     }
 
-    /// Sets the level of gzip or zstd.
-    pub fn set_compression_level(&self, level: Option<i32>) {
-        self.producer.set_compression_level(level);
-    }
-
-    /// The version of the transaction protocol in use.
-    pub fn protocol_version(&self) -> i16 {
-        self.producer.protocol_version()
+    /// The producer, for its settings and counters.
+    pub fn producer(&self) -> &TransactionalProducer {
+        &self.producer
     }
 
     /// Sleeps until `then`. Commits meanwhile if the open transaction's time is up.

@@ -286,6 +286,7 @@ pub fn drain(load: &Load, topic: Topic, progress: Option<Progress>) -> Result<Re
         own: used_between(own, Usage::own()),
         first_error: None,
         commits: None,
+        throttling: None,
         steady: None,
     })
 }

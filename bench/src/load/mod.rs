@@ -23,6 +23,7 @@ use millrace_net::client::{
     admin::NewTopic,
     config::{ConsumerConfig, ProducerConfig},
     error::{ClientError, Result},
+    other_clients::owner_of,
     security::ClientSecurity,
     transaction::TransactionConfig,
 };
@@ -31,7 +32,7 @@ pub use report::Report;
 
 use crate::{
     compression, payload, quantity, queue, security,
-    settings::{first_broken, setting},
+    settings::{consumer_lacks, first_broken, lacking, setting},
     topic::Topic,
 };
 
@@ -326,7 +327,7 @@ impl Load {
         }
         for property in &self.consumer_property {
             let (name, value) = setting("--consumer-property", property)?;
-            if !ClientSecurity::is_setting(name) {
+            if !ClientSecurity::is_setting(name) && !consumer_lacks(name) {
                 config.set(name, value)?;
             }
         }
@@ -346,6 +347,7 @@ impl Load {
             let (name, value) = setting("--producer-property", property)?;
             if !ClientSecurity::is_setting(name)
                 && !compression::is_level(name)
+                && owner_of(name).is_none()
                 && !transactions.set_if_known(name, value)?
             {
                 config.set(name, value)?;
@@ -388,6 +390,7 @@ impl Load {
         flags
             .into_iter()
             .filter_map(conflict)
+            .chain(lacking(&self.producer_property, &self.consumer_property))
             .chain(compression::ignored_level(&self.producer_property))
             .collect()
     }

@@ -120,8 +120,13 @@ pub fn run(
     let (sent, commits) = (sent?, commits?);
     let wanted = acknowledged.count.load(Ordering::Relaxed);
     let read = tail.map(|tail| tail.finish(wanted, DRAIN_LIMIT)).transpose()?;
+    let throttling = producer.requests().throttling();
     drop(producer);
-    Ok(Report { commits, ..report(load, topic, schedule, &sent, &acknowledged, end, read) })
+    Ok(Report {
+        commits,
+        throttling,
+        ..report(load, topic, schedule, &sent, &acknowledged, end, read)
+    })
 }
 
 fn send_all(
@@ -251,6 +256,7 @@ fn report(
         own: used_between(sent.at_warmup.own, end.own),
         first_error,
         commits: None,
+        throttling: None,
         steady: acknowledged.steady.as_ref().map(|it| report::Sent {
             bytes: it.bytes.load(Ordering::Relaxed),
             elapsed: last.saturating_sub(sent.steady_from),

@@ -7,6 +7,7 @@ use crate::{
     accounting::process::Usage,
     arrivals::{LATE_AFTER, LATE_SHARE_MAX},
     latency::Quantiles,
+    result::Throttling,
     topic::Topic,
 };
 
@@ -64,11 +65,18 @@ pub struct Report {
     pub(super) own: Option<Usage>,
     pub(super) first_error: Option<String>,
     pub(super) commits: Option<Commits>,
+    pub(super) throttling: Option<Throttling>,
     /// The records after `--warmup-records`, if there were any before.
     pub(super) steady: Option<Sent>,
 }
 
 impl Report {
+    /// The throttle times, if a broker enforced a quota.
+    #[must_use]
+    pub fn throttling(&self) -> Option<Throttling> {
+        self.throttling
+    }
+
     /// Why the figures do not count, or `None` when they do.
     #[must_use]
     pub fn invalid(&self) -> Option<String> {

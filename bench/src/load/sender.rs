@@ -8,13 +8,14 @@ use std::{
 use millrace_net::client::{
     config::ProducerConfig,
     error::Result,
-    producer::{Callback, Producer, ProducerRecord},
+    producer::{Batching, Callback, Producer, ProducerRecord},
     transaction::TransactionConfig,
 };
 
 use super::{Load, report::Commits};
 use crate::{
     compression,
+    recording::Requests,
     transactions::{CommitAfter, Committer},
 };
 
@@ -38,13 +39,15 @@ impl Sender {
             let producer = Producer::connect_secured(config, &security)?;
             producer.partitions(&load.topic)?;
             producer.set_compression_level(level);
+            producer.set_batching(Batching::Java);
             return Ok(Self::Plain(producer));
         }
         let (records, duration_ms) = (load.transaction_records, load.transaction_duration_ms);
         let limits = CommitAfter::new(records.unwrap_or(0), duration_ms.unwrap_or(0));
         let committer =
             Committer::connect(config, &transactions, &security, limits, &[&load.topic])?;
-        committer.set_compression_level(level);
+        committer.producer().set_compression_level(level);
+        committer.producer().set_batching(Batching::Java);
         Ok(Self::Transactional(Box::new(committer)))
     }
 
@@ -75,6 +78,14 @@ impl Sender {
         match self {
             Self::Plain(producer) => producer.send(record, Some(callback)),
             Self::Transactional(committer) => committer.send(record, callback, is_measured),
+        }
+    }
+
+    /// The requests so far.
+    pub fn requests(&self) -> Requests {
+        match self {
+            Self::Plain(producer) => producer.request_totals().into(),
+            Self::Transactional(committer) => committer.producer().request_totals().into(),
         }
     }
 

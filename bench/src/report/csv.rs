@@ -98,6 +98,9 @@ fn added(target: &TargetFigures, names: &[String]) -> Vec<(String, String)> {
         ("stored_batches_stored_ratio", batches.map(|it| it.stored_ratio)),
         ("host_cpu_us_per_record", host.and_then(|it| it.cpu_us_per_record)),
         ("host_stall_p99_us", host.map(|it| it.stall_p99_us)),
+        ("batches_per_request", target.batches_per_request),
+        ("throttling_total_ms", target.throttling.map(|it| it.total_ms as f64)),
+        ("throttling_longest_ms", target.throttling.map(|it| it.longest_ms as f64)),
     ];
     let mut row = vec![
         ("target".to_owned(), crate::advice::judge::target_of(target).to_owned()),

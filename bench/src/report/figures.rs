@@ -25,7 +25,7 @@ const LATENCY: [Figure<Latency>; 8] = [
     ("records", |it| units::whole(it.count as f64)),
 ];
 
-const THROUGHPUT: [Figure; 5] = [
+const THROUGHPUT: [Figure; 7] = [
     ("records/s", |it| units::whole(it.throughput_records_per_s)),
     ("bytes/s", |it| units::bytes(it.throughput_bytes_per_s)),
     ("records per batch", |it| {
@@ -33,6 +33,10 @@ const THROUGHPUT: [Figure; 5] = [
             it.records_per_batch.or_else(|| Some(it.stored_batches.as_ref()?.records)),
             units::number,
         )
+    }),
+    ("batches per request", |it| units::or_missing(it.batches_per_request, units::number)),
+    ("throttle time", |it| {
+        units::or_missing(it.throttling.map(|it| it.total_ms as f64 * 1e3), units::duration)
     }),
     ("stored batch size", |it| {
         units::or_missing(it.stored_batches.as_ref().map(|it| it.bytes), units::bytes)

@@ -99,7 +99,11 @@ fn blocks(run: &RunFigures) -> Vec<String> {
         table(&figures(&views))
     });
     for view in &views {
-        let blame = host::blame(view.target).map(|it| format!("{}: {it}", view.name));
+        let throttling = view.target.throttling.map(|it| it.to_string());
+        let blame = host::blame(view.target)
+            .into_iter()
+            .chain(throttling)
+            .map(|it| format!("{}: {it}", view.name));
         blocks.extend(
             faults::lines(view).into_iter().chain(blame).map(|it| format!("- {}", plain(&it))),
         );

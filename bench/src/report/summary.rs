@@ -123,6 +123,9 @@ fn writes(view: &TargetView<'_>) -> String {
     if let Some(ratio) = floor::ratio(view) {
         text += &format!(", p99 at {} times the {}", units::number(ratio), floor::NAME);
     }
+    if let Some(throttling) = target.throttling {
+        text += &format!(" ({throttling})");
+    }
     if target.note.contains(DRIVER_BOUND) {
         text += &format!(" (limited by {DRIVER_BOUND})");
     }

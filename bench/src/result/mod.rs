@@ -26,7 +26,7 @@ pub(crate) use backlog::BacklogReading;
 pub use fault::{FaultDelivery, FaultFigures, FaultKind, Gap};
 pub(crate) use fault::{HandBack, hand_back_name};
 pub use latency::{CurvePoint, Latency, Stages};
-pub use observed::{HostFigures, LimitCheck, PartitionFigures, StoredBatches};
+pub use observed::{HostFigures, LimitCheck, PartitionFigures, StoredBatches, Throttling};
 pub use plan::{Estimate, Goal, KNEE_RULE, Knee, Lineup, Point, Preference, Question, WorkerClock};
 pub use series::{HeatMap, SecondFigures};
 
@@ -187,6 +187,10 @@ pub struct TargetFigures {
     pub broker_resident_bytes: Option<u64>,
     /// Mean number of records in a batch, where the driver knows it.
     pub records_per_batch: Option<f64>,
+    /// Mean number of batches in a Produce request, including the warm-up.
+    pub batches_per_request: Option<f64>,
+    /// `None` if no broker throttled the producers.
+    pub throttling: Option<Throttling>,
     /// Committed transactions per second after the warm-up; `None` without transactions.
     pub commits_per_s: Option<f64>,
     /// The duration of each commit, including the wait for its records' acknowledgements.

@@ -1,5 +1,7 @@
 //! What was observed beside the latencies: stored batches, the host, partitions and limits.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 /// Batches that were read back from the broker, from the middle of the load.
@@ -16,6 +18,23 @@ pub struct StoredBatches {
     pub stored_ratio: f64,
     /// Their compression codec.
     pub codec: String,
+}
+
+/// The throttle times with which brokers enforced a quota, including the warm-up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Throttling {
+    /// The sum over all Produce responses, in ms.
+    pub total_ms: u64,
+    /// The longest of one response, in ms.
+    pub longest_ms: u64,
+}
+
+impl fmt::Display for Throttling {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { total_ms, longest_ms } = self;
+        write!(out, "throttled by a quota for {total_ms} ms, at most {longest_ms} ms at a time")
+    }
 }
 
 /// What a timer thread saw of the host after the warm-up.

@@ -125,6 +125,8 @@ fn observed() -> TargetFigures {
         host: Some(HostFigures { cpu_us_per_record: Some(1.5), ..HostFigures::default() }),
         partitions: vec![PartitionFigures::default()],
         committed_offsets: Some(1),
+        batches_per_request: Some(1.5),
+        throttling: Some(super::Throttling::default()),
         limits: vec![LimitCheck { measured: Some(1.5), ..LimitCheck::default() }],
         ..TargetFigures::default()
     }

@@ -74,6 +74,13 @@ impl Recorded {
                  is {codec}; check the topic's compression.type"
             ));
         }
+        if loads.iter().any(|load| load.handed.requests.throttling().is_some()) {
+            notices.push(
+                "a broker throttled the producers, so the figures depend on their quota; lower \
+                 the rate or raise the quota"
+                    .to_owned(),
+            );
+        }
         if loads.iter().any(|load| load.is_unchecked) {
             notices.push(
                 "the signal ended the read of the records, so they were not checked for loss"

@@ -72,7 +72,8 @@ fn mean_us(stage: &Option<Latency>) -> f64 {
 }
 
 fn batching(result: &TargetFigures, scenario: &Workload) -> String {
-    let Some(records) = result.records_per_batch else { return "linger.ms (estimated)".to_owned() };
+    let records = result.records_per_batch.filter(|_| result.stages.sealed_us.is_some());
+    let Some(records) = records else { return "linger.ms (estimated)".to_owned() };
     let open_us = result.stages.sealed_us.as_ref().and_then(|it| it.p90).unwrap_or(f64::MAX);
     // The oldest records of a batch that lingers have waited for nearly all of the time.
     let fills = open_us < scenario.linger_ms as f64 * 1e3 * NEARLY_ALL;
@@ -83,7 +84,9 @@ fn broker(result: &TargetFigures, load: &Measurement) -> String {
     let cores = || result.seconds.iter().filter(|it| !it.warm_up).flat_map(|it| &it.core_loads);
     let busy = cores().sum::<f64>() / cores().count().max(1) as f64;
     let round_trip_us = load.round_trip.map_or(0.0, microseconds);
-    if busy >= NEARLY_ALL {
+    if result.throttling.is_some() {
+        "the broker and its quota".to_owned()
+    } else if busy >= NEARLY_ALL {
         format!("CPU load (this host was {:.0} % busy)", busy * 100.0)
     } else if round_trip_us * 2.0 > mean_us(&result.stages.acknowledged_us) {
         format!("the network ({round_trip_us:.0} \u{b5}s round trip)")

@@ -20,7 +20,7 @@ use crate::{
     arrivals::LATE_AFTER,
     latency::Distribution,
     payload::Stamp,
-    recording::{Acknowledgements, Gaps, Partition, Way},
+    recording::{Acknowledgements, Gaps, Partition, Requests, Way},
     records::Records,
     tally::Tally,
 };
@@ -60,6 +60,9 @@ pub struct Handed {
     pub failed_by_time: Tally,
     /// When partitions acknowledged nothing.
     pub gaps: Gaps,
+    /// The requests, and their throttle times.
+    #[serde(default)]
+    pub requests: Requests,
 }
 
 /// One producer's part of the load.
@@ -190,6 +193,7 @@ impl Handed {
         self.late_by_time.add(&other.late_by_time);
         self.failed_by_time.add(&other.failed_by_time);
         self.gaps.add(&other.gaps);
+        self.requests = self.requests.plus(other.requests);
         if let Some(commits) = &other.commits {
             self.commits.get_or_insert_default().add(commits);
         }

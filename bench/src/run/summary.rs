@@ -17,7 +17,7 @@ use crate::{
     compare::estimates,
     latency::{Distribution, microseconds},
     limit::Limit,
-    recording::Times,
+    recording::{Requests, Times},
     result::{
         BacklogReading, Delivery, HeatMap, HostFigures, Latency, PartitionFigures,
         RepetitionFigures, SecondFigures, Stages, TargetFigures,
@@ -67,7 +67,7 @@ pub fn target(name: &str, scenario: &Workload, loads: &[Measurement]) -> TargetF
         broker_cpu_us_per_record: cpu_us(loads, scenario, |spent| spent.broker_cpu),
         client_cpu_us_per_record: cpu_us(loads, scenario, |spent| spent.client_cpu),
         broker_resident_bytes: resident.map(|usage| usage.rss_bytes).max(),
-        records_per_batch,
+        records_per_batch: records_per_batch.or(requests(loads).records_per_batch()),
         commits_per_s: commits_per_s(loads, scenario),
         commit_latency_us: commits(loads).map(|latency| latency.published()),
         seconds: over_time(loads, scenario),
@@ -102,6 +102,8 @@ fn observed(loads: &[Measurement], scenario: &Workload) -> TargetFigures {
     };
     let host = Stalls::figures(loads.iter().map(|load| &load.stalls));
     TargetFigures {
+        batches_per_request: requests(loads).batches_per_request(),
+        throttling: requests(loads).throttling(),
         backlog: backlog(loads, scenario),
         topic: loads.first().map(|load| load.topic.facts.clone()).unwrap_or_default(),
         stored_batches: BatchSample::figures(loads.iter().map(|load| &load.batches)),
@@ -113,6 +115,10 @@ fn observed(loads: &[Measurement], scenario: &Workload) -> TargetFigures {
             .reduce(u64::saturating_add),
         ..TargetFigures::default()
     }
+}
+
+fn requests(loads: &[Measurement]) -> Requests {
+    loads.iter().map(|load| load.handed.requests).fold(Requests::default(), Requests::plus)
 }
 
 /// The partitions that delivered records.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use millrace_net::client::{
     config::{ConsumerConfig, ProducerConfig},
     error::Result,
+    other_clients::owner_of,
     security::ClientSecurity,
     transaction::TransactionConfig,
 };
@@ -15,7 +16,7 @@ use crate::{
     limit::Limit,
     payload, queue,
     records::{self, Sizes},
-    settings::{first_broken, setting},
+    settings::{consumer_lacks, first_broken, setting},
 };
 
 /// Beyond it, records in flight take more room in an answer than a record is long.
@@ -85,7 +86,8 @@ impl Workload {
         self.validate_faults()?;
         self.validate_transactions()?;
         if self.driver == Driver::Native {
-            compression::level(&self.producer("")?, &self.producer_property)?;
+            self.compression_level(&self.producer("")?)?;
+            self.batching()?;
             self.producer_security().check_protocol()?;
         }
         self.producer("")?;
@@ -192,12 +194,12 @@ impl Workload {
         if !self.faults.is_empty() {
             config.buffer_memory = config.buffer_memory.max(self.outage_bytes(&config));
         }
-        for property in &self.producer_property {
+        for property in &self.native_properties() {
             let (name, value) = setting("--producer-property", property)?;
             match self.driver {
                 _ if ClientSecurity::is_setting(name) || compression::is_level(name) => {}
                 _ if TransactionConfig::default().set_if_known(name, value)? => {}
-                Driver::Native => config.set(name, value)?,
+                Driver::Native if owner_of(name).is_none() => config.set(name, value)?,
                 _ => drop(config.set_if_known(name, value)),
             }
         }
@@ -215,7 +217,11 @@ impl Workload {
     fn outage_bytes(&self, config: &ProducerConfig) -> usize {
         let outage = Duration::from_millis(config.delivery_timeout_ms).min(self.end());
         let rate = self.rate.max(self.ramp_from) / f64::from(self.producers.max(1));
-        let bytes = rate * outage.as_secs_f64() * (self.record_size_bytes as f64 + RECORD_OVERHEAD);
+        // Java reserves whole batches, and each partition has one that is not full.
+        let (record, batch) =
+            (self.record_size_bytes as f64 + RECORD_OVERHEAD, config.batch_size as f64);
+        let batches = rate * outage.as_secs_f64() / (batch / record).floor().max(1.0);
+        let bytes = (batches + f64::from(self.partitions)) * batch.max(record);
         let most = OUTAGE_BUFFERS_MAX_MIB / self.producers.max(1);
         let mib = (1..=most).find(|mib| f64::from(mib << 20) >= bytes).unwrap_or(most);
         (mib as usize) << 20
@@ -235,7 +241,7 @@ impl Workload {
             let (name, value) = setting("--consumer-property", property)?;
             match self.driver {
                 _ if ClientSecurity::is_setting(name) => {}
-                Driver::Native => config.set(name, value)?,
+                Driver::Native if !consumer_lacks(name) => config.set(name, value)?,
                 _ => drop(config.set_if_known(name, value)),
             }
         }

@@ -4,10 +4,12 @@
 //! or within the flags, a property wins over the field of the same meaning. Invariant: in a settled
 //! load, the fields are what the clients get, so labels can be made from the fields.
 
+use std::collections::BTreeSet;
+
 use millrace_engine::text::{shown_value, split_setting};
 use millrace_net::client::config::ProducerConfig;
 
-use super::{Content, Driver, Durability, Mode, Workload, sweep::FIELDS};
+use super::{BatchAs, Content, Driver, Durability, Mode, Workload, sweep::FIELDS};
 use crate::{compression, quantity, records::Sizes};
 
 /// The producer settings that have a field: Kafka's name, librdkafka's other name, and the key.
@@ -61,7 +63,7 @@ impl Workload {
     pub(super) fn fold_properties(&mut self) -> Vec<Folded> {
         let mut folded = Vec::new();
         for (name, other, key) in PRODUCER_FIELDS {
-            let names = [name, if self.driver == Driver::Librdkafka { other } else { name }];
+            let names = [name, if self.client() == BatchAs::Librdkafka { other } else { name }];
             let mut rest = self.producer_property.clone();
             let Some(property) = remove(&mut rest, &names) else { continue };
             let value = split_setting(&property).unwrap_or_default().1;
@@ -150,6 +152,7 @@ impl Workload {
             notices.push("group.id has no effect; the consumers join a temporary group".to_owned());
         }
         let Ok(points) = self.points() else { return notices };
+        notices.extend(BTreeSet::from_iter(points.iter().flat_map(|it| it.1.lacking_settings())));
         notices.extend(compression::level_codecs().filter_map(|it| idle_level(it, &points)));
         let has_own_rate =
             self.rate != Self::default().rate && !given("mode") && self.mode == Mode::Saturate;

@@ -4,7 +4,9 @@ use std::fmt;
 
 use clap::ValueEnum;
 
-use super::{Content, Mode, Pattern, Workload, conflicts::PRODUCER_FIELDS, setting_name};
+use super::{
+    BatchAs, Content, Driver, Mode, Pattern, Workload, conflicts::PRODUCER_FIELDS, setting_name,
+};
 
 impl fmt::Display for Workload {
     /// What is put on a broker, in one line for people.
@@ -43,6 +45,12 @@ impl fmt::Display for Workload {
             )?;
         }
         write!(out, ", {} driver", self.shown("driver", self.driver))?;
+        if self.driver == Driver::Native
+            && self.batch_as != BatchAs::Java
+            && !self.varies("batch_as")
+        {
+            write!(out, " batching as {}", self.batch_as)?;
+        }
         out.write_str(&self.describe_records())?;
         out.write_str(&self.describe_transactions())?;
         if self.pacer == super::Pacer::Spin {
@@ -177,6 +185,7 @@ impl Workload {
             {
                 (true, "without consumers")
             }
+            "batch_as" => (self.driver != Driver::Native, "without --driver native"),
             "assignment" => (self.is_queue(), "with a share group"),
             "payload_topic" => (!self.payload_file.is_empty(), "with --payload-file"),
             "record_size_bytes" | "record_sizes" | "payload" | "random_bytes_ratio"

@@ -10,6 +10,7 @@ mod conflicts;
 mod describe;
 mod driver_file;
 mod fault;
+mod imitation;
 mod inputs;
 mod library;
 mod openmessaging;
@@ -26,6 +27,7 @@ use clap::{Args, ValueEnum};
 pub(crate) use describe::effective_settings;
 pub use fault::Fault;
 pub(crate) use fault::NodeChoice;
+pub use imitation::BatchAs;
 pub use inputs::Inputs;
 pub use library::names;
 use millrace_engine::text::escape_controls;
@@ -138,7 +140,8 @@ pub enum Assignment {
 
 /// The keys that release 0.3.0 lacks. A stored scenario omits them at their defaults, so that
 /// earlier releases can replay it.
-const ADDED_KEYS: [&str; 11] = [
+const ADDED_KEYS: &[&str] = &[
+    "batch_as",
     "rate_steps",
     "record_sizes",
     "payload",
@@ -306,6 +309,9 @@ pub struct Workload {
     /// Client library that generates the load
     #[arg(long, value_enum)]
     pub driver: Driver,
+    /// The client whose batches and requests the native driver imitates
+    #[arg(long, value_enum, value_name = "CLIENT")]
+    pub batch_as: BatchAs,
     /// How the load generator waits for the next record
     #[arg(long, value_enum)]
     pub pacer: Pacer,
@@ -365,6 +371,7 @@ impl Default for Workload {
             producer_property: Vec::new(),
             consumer_property: Vec::new(),
             driver: Driver::Native,
+            batch_as: BatchAs::Java,
             pacer: Pacer::Sleep,
             seed: 1,
             faults: Vec::new(),

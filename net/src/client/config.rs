@@ -368,6 +368,11 @@ pub(super) fn known(found: bool, name: &str) -> Result<()> {
             "{name} is not a setting of this client, which sends no transactions; remove it"
         )));
     }
+    if let Some(owner) = super::other_clients::owner_of(name) {
+        return Err(ClientError::invalid(format!(
+            "{name} is a setting of the {owner} client that this client lacks; remove it"
+        )));
+    }
     Err(ClientError::invalid(format!(
         "{name} is not a setting that this client supports; check its spelling"
     )))

@@ -22,6 +22,7 @@ pub mod link;
 pub mod links;
 pub mod mirror;
 pub mod murmur2;
+pub mod other_clients;
 pub mod partitioner;
 pub mod producer;
 pub mod protocol;

@@ -57,18 +57,9 @@ impl Partitioner {
         }
     }
 
-    /// Stays on the sticky partition if a record without a key `fits` into its open batch. Java's
-    /// producer also leaves a partition only at the end of a batch, or after twice `batch.size`.
-    pub(crate) fn finish_batch(
-        &mut self,
-        size_bytes: usize,
-        fits: impl FnOnce(u32) -> bool,
-    ) -> Option<i32> {
-        let is_due = (self.sticky_bytes..self.sticky_bytes.saturating_mul(2))
-            .contains(&self.bytes_on_current);
-        let current = self.current.filter(|current| is_due && fits(*current))?;
-        self.bytes_on_current += size_bytes;
-        i32::try_from(current).ok()
+    /// Whether records without a key stay on one partition for a while.
+    pub(crate) fn is_sticky(&self) -> bool {
+        self.strategy == Strategy::Sticky
     }
 
     fn sticky(&mut self, size_bytes: usize, partitions: u32, available: &[i32]) -> Option<i32> {

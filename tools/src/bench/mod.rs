@@ -158,6 +158,9 @@ impl Single {
             output.bytes(report.metrics().as_bytes())?;
         }
         output.flush()?;
+        if let Some(throttling) = report.throttling() {
+            millrace_engine::notice!("millrace: the producer was {throttling}");
+        }
         if !self.as_kafka {
             let invalid =
                 |reason| Err(Failure::Coded(format!("the run is invalid: {reason}"), INVALID_RUN));

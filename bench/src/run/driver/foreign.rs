@@ -17,7 +17,7 @@ use crate::{
     latency::nanoseconds,
     payload::Stamp,
     quantity,
-    recording::Way,
+    recording::{Requests, Way},
     run::{
         clock_anchor::ClockAnchor,
         groups,
@@ -33,6 +33,7 @@ const DELIVERED: u64 = 3;
 const DONE: u64 = 4;
 const ERROR: u64 = 5;
 const SETTINGS: u64 = 6;
+const REQUESTS: u64 = 7;
 
 /// As much as a driver writes at once.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -173,7 +174,12 @@ impl Client {
             if !self.has_event().map_err(gone)? {
                 continue;
             }
-            let [kind, sequence, times @ ..] = self.event()?;
+            let [kind, words @ ..] = self.event()?;
+            if kind == REQUESTS {
+                share.handed.requests = Requests::new(words);
+                continue;
+            }
+            let [sequence, times @ ..] = words;
             if kind == DONE {
                 let text =
                     format!("{} reported results for only {told} of {sequence} records", self.name);

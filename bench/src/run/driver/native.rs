@@ -10,7 +10,6 @@ use millrace_net::client::{consumer::Consumer, error::Result, producer::DirectPr
 
 use super::{Arrival, Consuming, Equipment, Producing};
 use crate::{
-    compression,
     payload::Stamp,
     recording::Way,
     records::Stamper,
@@ -40,9 +39,10 @@ pub struct Writer {
 pub fn producer(Equipment { job, records, .. }: Equipment<'_>, number: u32) -> Result<Writer> {
     let config = job.scenario.producer(&job.servers)?;
     let security = job.scenario.producer_security().build()?;
-    let level = compression::level(&config, &job.scenario.producer_property)?;
+    let level = job.scenario.compression_level(&config)?;
     let mut producer = DirectProducer::connect_secured(config, &job.topics_of(number), &security)?;
     producer.set_compression_level(level);
+    producer.set_batching(job.scenario.batching()?);
     Ok(Writer {
         producer,
         stamper: Stamper::new(records.clone(), job.run),
@@ -117,6 +117,7 @@ impl Writer {
             });
             share.note(ways, result.err().map(|error| error.to_string()).as_deref());
         }
+        share.handed.requests = self.producer.request_totals().into();
         self.polled_at = Instant::now();
         Ok(self.polled_at)
     }

@@ -13,7 +13,6 @@ use millrace_net::client::{
 
 use super::{Equipment, Producing};
 use crate::{
-    compression,
     payload::Stamp,
     recording::Way,
     records::Stamper,
@@ -46,9 +45,10 @@ pub fn producer(Equipment { job, records, .. }: Equipment<'_>, number: u32) -> R
     let limits = CommitAfter::new(scenario.transaction_records, scenario.transaction_duration_ms);
     let config = scenario.producer(&job.servers)?;
     let (security, topics) = (scenario.producer_security().build()?, job.topics_of(number));
-    let level = compression::level(&config, &scenario.producer_property)?;
+    let level = scenario.compression_level(&config)?;
     let committer = Committer::connect(config, &transactions, &security, limits, &topics)?;
-    committer.set_compression_level(level);
+    committer.producer().set_compression_level(level);
+    committer.producer().set_batching(scenario.batching()?);
     Ok(Writer {
         committer,
         stamper: Stamper::new(records.clone(), job.run),
@@ -58,13 +58,14 @@ pub fn producer(Equipment { job, records, .. }: Equipment<'_>, number: u32) -> R
 
 impl Producing for Writer {
     fn client(&self) -> String {
-        let protocol = self.committer.protocol_version();
+        let protocol = self.committer.producer().protocol_version();
         format!("millrace {} with transaction protocol {protocol}", env!("CARGO_PKG_VERSION"))
     }
 
     fn produce(&mut self, share: &mut Share<'_>) -> Result<()> {
         let result = self.send_all(share).and_then(|()| self.committer.commit());
         self.note_finished(share);
+        share.handed.requests = self.committer.producer().request_totals().into();
         share.handed.commits = Some(self.committer.latency().clone());
         share.handed.blocked = self.committer.committing();
         result

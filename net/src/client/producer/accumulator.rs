@@ -6,6 +6,7 @@
 //! Invariants: if the producer is idempotent or has one request in flight, a partition's batches
 //! are sent in serial number order, including retries. Every record gets exactly one result.
 
+mod filling;
 mod transaction;
 
 use std::{
@@ -14,15 +15,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_engine::batch::{BatchBuilder, Codec, NewRecord};
+pub(super) use filling::Sticky;
+use millrace_engine::batch::{BatchBuilder, Codec};
 
 use super::{
-    batch::{Appended, Batch, Callback, Pending, Timings},
+    batch::{Appended, Batch, Callback, Timings},
+    batching::{Batching, ExpectedRatio},
     sequences::{OutOfOrder, Sequences},
 };
 use crate::{
     client::{
-        config::ProducerConfig,
+        config::{IDEMPOTENT_IN_FLIGHT_MAX, ProducerConfig},
         error::{ClientError, Kind, Result},
         links::BACKOFF_MAX_MS,
     },
@@ -95,6 +98,9 @@ struct Queue<O> {
     partition: i32,
     batches: VecDeque<Batch<O>>,
     in_flight: usize,
+    records_in_flight: usize,
+    /// The expected size of all batches so far.
+    added_bytes: usize,
     sequences: Sequences,
 }
 
@@ -110,11 +116,17 @@ pub struct Accumulator<O = Callback> {
     delivery_timeout: Duration,
     codec: Codec,
     pub(super) level: Option<i32>,
+    pub(super) batching: Batching,
+    ratios: BTreeMap<Arc<str>, ExpectedRatio>,
     idempotent: bool,
     /// One request in flight: a partition waits for its batch before the next is sent.
     strict_order: bool,
     queues: Vec<Queue<O>>,
     used_bytes: usize,
+    /// Records without a result.
+    records: usize,
+    /// Whether a record waits for memory.
+    is_exhausted: bool,
     next_serial: u64,
     /// Open batches by serial: one, or the parts it was split into.
     incomplete: BTreeMap<u64, usize>,
@@ -141,10 +153,14 @@ impl<O> Accumulator<O> {
             delivery_timeout: Duration::from_millis(config.delivery_timeout_ms),
             codec: config.compression_type,
             level: None,
+            batching: Batching::Native,
+            ratios: BTreeMap::new(),
             idempotent: config.idempotent(),
             strict_order: config.max_in_flight == 1,
             queues: Vec::new(),
             used_bytes: 0,
+            records: 0,
+            is_exhausted: false,
             next_serial: 0,
             incomplete: BTreeMap::new(),
             flushes_in_progress: 0,
@@ -162,6 +178,8 @@ impl<O> Accumulator<O> {
             partition,
             batches: VecDeque::new(),
             in_flight: 0,
+            records_in_flight: 0,
+            added_bytes: 0,
             sequences: Sequences::default(),
         });
         self.queues.len() - 1
@@ -173,70 +191,6 @@ impl<O> Accumulator<O> {
         (&self.queues[slot].topic, self.queues[slot].partition)
     }
 
-    /// Whether the partition has an open batch with room for `record`.
-    pub(super) fn fits(&self, slot: usize, record: &NewRecord<'_>) -> bool {
-        let last = self.queues[slot].batches.back();
-        last.filter(|it| !it.is_sealed() && it.stamp.is_none())
-            .is_some_and(|batch| batch.builder.size_with_bytes(record) <= self.batch_size)
-    }
-
-    /// Adds a record to a partition at `now`, and takes `owner` if the record is queued.
-    ///
-    /// # Errors
-    /// `Invalid` when the record exceeds `max.request.size` or `buffer.memory`; nothing is added.
-    pub fn add(
-        &mut self,
-        now: Instant,
-        slot: usize,
-        record: &NewRecord<'_>,
-        owner: &mut Option<O>,
-    ) -> Result<Added> {
-        if let Some(error) = &self.transaction_failure {
-            return Err(error.clone());
-        }
-        let queue = &mut self.queues[slot];
-        let open = queue.batches.back_mut().filter(|it| !it.is_sealed() && it.stamp.is_none());
-        let grown = open.map(|batch| (batch.builder.size_with_bytes(record), batch));
-        let (before, after, open) = match grown.filter(|(after, _)| *after <= self.batch_size) {
-            Some((after, batch)) => (batch.builder.size_bytes(), after, Some(batch)),
-            None => (0, BatchBuilder::new().size_with_bytes(record), None),
-        };
-        let charge = after - before;
-        if after > self.max_request_size.min(self.memory_bytes) {
-            return Err(ClientError::invalid(format!(
-                "a record of {after} bytes is too large for the producer; raise max.request.size \
-                 ({}) or buffer.memory ({})",
-                self.max_request_size, self.memory_bytes
-            )));
-        }
-        if self.used_bytes + charge > self.memory_bytes {
-            return Ok(Added::Full);
-        }
-        let mut wake = after >= self.batch_size;
-        let batch = match open {
-            Some(batch) => batch,
-            None => {
-                wake = true;
-                if let Some(full) = queue.batches.back_mut() {
-                    full.closed.get_or_insert(now);
-                }
-                let builder = self.spare.pop().unwrap_or_default();
-                let mut batch = Batch::new(slot, self.next_serial, now, builder);
-                batch.level = self.level;
-                self.incomplete.insert(self.next_serial, 1);
-                self.next_serial += 1;
-                queue.batches.push_back(batch);
-                queue.batches.back_mut().expect("just pushed")
-            }
-        };
-        batch.builder.push(record).map_err(|error| ClientError::invalid(error.to_string()))?;
-        let (timestamp_ms, owner) = (record.timestamp_ms, owner.take());
-        batch.pending.push(Pending { timestamp_ms, queued: now, owner });
-        batch.charged_bytes += charge;
-        self.used_bytes += charge;
-        Ok(Added::Waiting { wake })
-    }
-
     /// When the next batch of a partition may be sent; `None` when there is none or it has to wait
     /// for an answer to another.
     #[must_use]
@@ -246,8 +200,7 @@ impl<O> Accumulator<O> {
         if let Some(retry_at) = next.retry_at {
             return Some(retry_at);
         }
-        let full = queue.batches.len() > 1 || next.size_bytes() >= self.batch_size;
-        let due = full || self.flushes_in_progress > 0 || self.is_crowded();
+        let due = next.closed.is_some() || self.flushes_in_progress > 0 || self.is_crowded();
         Some(if due { next.created } else { next.created + self.linger })
     }
 
@@ -266,32 +219,31 @@ impl<O> Accumulator<O> {
                 .iter()
                 .position(|it| it.stamp.is_some_and(|stamp| stamp.base_sequence == sequence));
         }
+        // librdkafka holds a partition's records, not its requests, against this limit.
+        if self.batching.is_librdkafka() && queue.records_in_flight >= IDEMPOTENT_IN_FLIGHT_MAX {
+            return None;
+        }
         let first = queue.batches.front()?;
         queue.sequences.may_send(first.stamp, producer_id).then_some(0)
     }
 
-    /// Whether less memory is left than a batch takes, so that waiting for more makes no sense.
-    fn is_crowded(&self) -> bool {
-        self.used_bytes + self.batch_size > self.memory_bytes
-    }
-
     /// Takes the first batch of each of `slots`, if any of them may be sent at `now`, up to one
-    /// request's size; adds them to `out`.
+    /// request's size; adds them to `out`. By librdkafka's rules, a request has one batch.
     pub fn drain(&mut self, now: Instant, slots: &[usize], out: &mut Vec<Batch<O>>) {
         if !slots.iter().any(|&slot| self.sendable_at(slot).is_some_and(|at| at <= now)) {
             return;
         }
-        let mut size = 0;
+        let (mut size, takes_one) = (0, self.batching.is_librdkafka());
         for &slot in slots {
             let Some(at) = self.sendable_at(slot) else { continue };
             let Some(place) = self.next_of(&self.queues[slot]) else { continue };
             let queue = &mut self.queues[slot];
             let Some(next) = queue.batches.get(place) else { continue };
             // One that only lingers comes along: the request is going anyway.
-            if next.retry_at.is_some() && at > now {
+            if (next.retry_at.is_some() || takes_one) && at > now {
                 continue;
             }
-            size += next.size_bytes();
+            size += next.expected_bytes();
             if !out.is_empty() && size > self.max_request_size {
                 return;
             }
@@ -305,21 +257,31 @@ impl<O> Accumulator<O> {
             batch.closed.get_or_insert(now);
             batch.attempts += 1;
             queue.in_flight += 1;
+            queue.records_in_flight += batch.pending.len();
             out.push(batch);
+            if takes_one {
+                return;
+            }
         }
     }
 
     /// Handles the outcome of a drained batch. Returns the batch if it is complete and will not be
     /// retried.
-    pub fn settle(&mut self, now: Instant, batch: Batch<O>, verdict: Verdict) -> Option<Done<O>> {
+    pub fn settle(
+        &mut self,
+        now: Instant,
+        mut batch: Batch<O>,
+        verdict: Verdict,
+    ) -> Option<Done<O>> {
         let slot = batch.slot;
         self.queues[slot].in_flight -= 1;
+        self.queues[slot].records_in_flight -= batch.pending.len();
+        self.learn_ratio(&mut batch);
         let done = match verdict {
             Verdict::Appended(appended) => Some(self.succeed(batch, appended)),
             Verdict::Refused(error) => self.refused(now, batch, error),
             Verdict::Lost(error) => self.try_again(now, batch, error),
             Verdict::Unsent(error) => {
-                let mut batch = batch;
                 batch.attempts -= 1;
                 self.try_again(now, batch, error)
             }
@@ -444,6 +406,8 @@ impl<O> Accumulator<O> {
 
     fn done(&mut self, mut batch: Batch<O>, result: Result<Appended>) -> Done<O> {
         self.used_bytes -= batch.charged_bytes;
+        self.records -= batch.pending.len();
+        self.is_exhausted = false;
         let queue = &self.queues[batch.slot];
         if self.spare.len() < SPARE_BUILDERS {
             let mut builder = batch.take_builder();

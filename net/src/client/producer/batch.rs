@@ -14,6 +14,7 @@ use millrace_engine::{
     types::ProducerId,
 };
 
+use super::batching::ExpectedRatio;
 use crate::client::error::{ClientError, Kind, Result};
 
 #[expect(deprecated, reason = "its released path")]
@@ -101,6 +102,10 @@ pub struct Batch<O = Callback> {
     pub(super) is_transactional: bool,
     /// The compression level; `None` is the default of the codec.
     pub(super) level: Option<i32>,
+    /// `None` if `batch.size` counts uncompressed bytes.
+    pub(super) ratio: Option<ExpectedRatio>,
+    /// Its uncompressed size, once it is sealed.
+    pub(super) sealed_from_bytes: Option<usize>,
     pub(super) builder: BatchBuilder,
     sealed: Option<Slice>,
 }
@@ -130,6 +135,8 @@ impl<O> Batch<O> {
             possibly_stored: None,
             is_transactional: false,
             level: None,
+            ratio: None,
+            sealed_from_bytes: None,
             builder,
             sealed: None,
         }
@@ -153,6 +160,12 @@ impl<O> Batch<O> {
         self.sealed.as_ref().map_or(self.builder.size_bytes(), |sealed| sealed.len())
     }
 
+    /// The size that counts against `batch.size` and `max.request.size`.
+    pub(super) fn expected_bytes(&self) -> usize {
+        let ratio = self.ratio.filter(|_| self.sealed.is_none());
+        ratio.map_or(self.size_bytes(), |it| it.size_bytes(self.size_bytes()))
+    }
+
     /// Whether it no longer takes records.
     #[must_use]
     pub fn is_sealed(&self) -> bool {
@@ -168,6 +181,7 @@ impl<O> Batch<O> {
         match self.sealed.take() {
             None => {
                 let options = self.options(codec);
+                self.sealed_from_bytes = Some(self.builder.size_bytes());
                 let sealed = self.builder.finish_shared(&options, scratch);
                 self.sealed = Some(sealed.map_err(unencodable)?);
             }

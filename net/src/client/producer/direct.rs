@@ -13,13 +13,13 @@ use std::{
 };
 
 use millrace_engine::{
-    batch::{NewRecord, NewRecordHeader},
+    batch::NewRecordHeader,
     io::{buf::Chain, net::Poller},
     limits::FRAME_CAP_BYTES,
 };
 
 use super::{
-    ProducerRecord,
+    Batching, ProducerRecord, RequestTotals,
     accumulator::{Added, Done, Verdict},
     batch::{Appended, Batch},
     control::new_producer_id,
@@ -97,6 +97,7 @@ impl<T> Responses<T> {
                     return Ok(Some(frame));
                 }
                 let answer = ProduceOutcome::take(&frame, &mut self.in_flight)?;
+                state.throttle(self.node, answer.throttle_time_ms);
                 let outcomes = answer.outcomes(&state.queues);
                 state.settle(self.node, outcomes, done);
             }
@@ -186,6 +187,17 @@ impl<T> DirectProducer<T> {
         self.state.queues.level = level;
     }
 
+    /// Chooses whose batching rules to follow. Call it before the first record.
+    pub fn set_batching(&mut self, batching: Batching) {
+        self.state.queues.batching = batching;
+    }
+
+    /// Returns what has been sent, and for how long the brokers have throttled it.
+    #[must_use]
+    pub fn request_totals(&self) -> RequestTotals {
+        self.state.totals
+    }
+
     /// Queues a record at `now`. Returns false without queuing if `buffer.memory` is full.
     ///
     /// # Errors
@@ -213,12 +225,12 @@ impl<T> DirectProducer<T> {
         ticket: T,
     ) -> Result<bool> {
         let (topic, value) = (&*self.topics[self.next_topic], Some(value));
-        let place = ProducerRecord { topic, key, value, ..ProducerRecord::default() };
+        let place = ProducerRecord { topic, key, value, headers, ..ProducerRecord::default() };
         if now >= self.timestamp.1 {
             self.timestamp = (wall_ms(), now + TIMESTAMP_LASTS);
         }
-        let record = NewRecord { timestamp_ms: self.timestamp.0, key, value, headers };
-        let slot = slot_of(&mut self.state, &place, &record)?;
+        let record = place.stamped(self.timestamp.0);
+        let slot = slot_of(&mut self.state, now, &place, record.timestamp_ms)?;
         let is_queued =
             self.state.queues.add(now, slot, &record, &mut Some(ticket))? != Added::Full;
         if is_queued {
@@ -286,9 +298,13 @@ impl<T> DirectProducer<T> {
     /// Queues all requests that `node` may be sent at `now`; returns when there may be more to do.
     fn send_due(&mut self, node: i32, now: Instant) -> Option<Instant> {
         let request_timeout = Duration::from_millis(self.config.client.request_timeout_ms);
-        while let Some(work) =
-            self.state.work_of(node, now, self.config.max_in_flight, request_timeout)
-        {
+        // librdkafka may have any number of requests in flight, so a full socket is what makes its
+        // batches grow.
+        let is_congested = self.state.queues.batching.is_librdkafka()
+            && self.connections.contains_key(&node)
+            && !self.poller.has_sent(node);
+        let max_in_flight = if is_congested { 0 } else { self.config.max_in_flight };
+        while let Some(work) = self.state.work_of(node, now, max_in_flight, request_timeout) {
             let Work::Send(mut batches) = work else {
                 self.lose(
                     node,
@@ -307,7 +323,7 @@ impl<T> DirectProducer<T> {
                 self.settle_all(node, batches, &verdict);
             }
         }
-        self.state.next_event(node, self.config.max_in_flight, request_timeout)
+        self.state.next_event(node, max_in_flight, request_timeout)
     }
 
     /// Connects to `node`, unless it is connected.

@@ -8,6 +8,7 @@
 
 pub mod accumulator;
 pub mod batch;
+mod batching;
 mod control;
 mod direct;
 mod request;
@@ -25,6 +26,7 @@ use std::{
 
 use accumulator::Added;
 pub use batch::{Callback, RecordMetadata, Timings};
+pub use batching::{Batching, RequestTotals};
 pub(super) use control::new_producer_id;
 pub use direct::DirectProducer;
 use millrace_engine::batch::{NewRecord, NewRecordHeader};
@@ -56,6 +58,12 @@ pub struct ProducerRecord<'a> {
     pub value: Option<&'a [u8]>,
     /// Its headers, in order.
     pub headers: &'a [NewRecordHeader<'a>],
+}
+
+impl<'a> ProducerRecord<'a> {
+    fn stamped(&self, timestamp_ms: i64) -> NewRecord<'a> {
+        NewRecord { timestamp_ms, key: self.key, value: self.value, headers: self.headers }
+    }
 }
 
 /// A producer; may be shared between threads.
@@ -105,6 +113,17 @@ impl Producer {
         self.shared.lock().queues.level = level;
     }
 
+    /// Chooses whose batching rules to follow. Call it before the first record.
+    pub fn set_batching(&self, batching: Batching) {
+        self.shared.lock().queues.batching = batching;
+    }
+
+    /// Returns what has been sent, and for how long the brokers have throttled it.
+    #[must_use]
+    pub fn request_totals(&self) -> RequestTotals {
+        self.shared.lock().totals
+    }
+
     /// Queues a record. `callback` is called exactly once if this succeeds, and never if it fails.
     ///
     /// Blocks for at most `max.block.ms`, while the topic is not known or `buffer.memory` is full.
@@ -115,15 +134,11 @@ impl Producer {
     pub fn send(&self, record: &ProducerRecord<'_>, callback: Option<Callback>) -> Result<()> {
         let mut callback = callback;
         let config = &self.shared.config;
-        let deadline = Instant::now() + Duration::from_millis(config.max_block_ms);
-        let encoded = NewRecord {
-            timestamp_ms: record.timestamp_ms.unwrap_or_else(wall_ms),
-            key: record.key,
-            value: record.value,
-            headers: record.headers,
-        };
+        let began = Instant::now();
+        let deadline = began + Duration::from_millis(config.max_block_ms);
+        let encoded = record.stamped(record.timestamp_ms.unwrap_or_else(wall_ms));
         let mut state = self.known_topic(record.topic, deadline)?;
-        let slot = slot_of(&mut state, record, &encoded)?;
+        let slot = slot_of(&mut state, began, record, encoded.timestamp_ms)?;
         loop {
             if state.stopped {
                 return Err(closed());
@@ -279,30 +294,35 @@ impl Drop for Producer {
 
 fn slot_of<O>(
     state: &mut State<O>,
+    now: Instant,
     record: &ProducerRecord<'_>,
-    encoded: &NewRecord<'_>,
+    timestamp_ms: i64,
 ) -> Result<usize> {
     let Some(topic) = state.topics.get_mut(record.topic) else { return Err(closed()) };
+    let is_sticky =
+        record.partition.is_none() && record.key.is_none() && topic.partitioner.is_sticky();
+    if let Some(sticky) = topic.sticky.filter(|_| is_sticky)
+        && let Some(slot) = state.queues.stay_on(now, sticky, &record.stamped(timestamp_ms))
+    {
+        return Ok(slot);
+    }
     let count = topic.slots.len();
     let chosen = record.partition.or_else(|| {
-        let size = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
         let partitions = u32::try_from(count).unwrap_or(u32::MAX);
-        let fits = |partition: u32| {
-            let slot = topic.slots.get(partition as usize);
-            record.key.is_none() && slot.is_some_and(|slot| state.queues.fits(*slot, encoded))
-        };
-        let unfinished = topic.partitioner.finish_batch(size, fits);
-        unfinished
-            .or_else(|| topic.partitioner.choose(record.key, size, partitions, &topic.available))
+        topic.partitioner.choose(record.key, 0, partitions, &topic.available)
     });
     let index = chosen.and_then(|partition| usize::try_from(partition).ok());
-    index.and_then(|index| topic.slots.get(index)).copied().ok_or_else(|| {
+    let slot = index.and_then(|index| topic.slots.get(index)).copied().ok_or_else(|| {
         ClientError::invalid(format!(
             "partition {} does not exist in topic {} (partition count: {count})",
             chosen.unwrap_or(-1),
             record.topic,
         ))
-    })
+    })?;
+    if is_sticky {
+        topic.sticky = Some(state.queues.stick_to(now, slot));
+    }
+    Ok(slot)
 }
 
 fn unknown_topic(topic: &str, failure: Option<ClientError>, max_block_ms: u64) -> ClientError {

@@ -230,19 +230,10 @@ fn receive_one(
     let waiting = guard.as_mut().ok_or_else(|| invalid_response("the connection is closed"))?;
     let answer = ProduceOutcome::take(&frame, waiting)?;
     drop(guard);
-    let throttle_time_ms = answer.throttle_time_ms;
-    let outcomes = answer.outcomes(&shared.lock().queues);
+    let mut state = shared.lock();
+    state.throttle(node, answer.throttle_time_ms);
+    let outcomes = answer.outcomes(&state.queues);
+    drop(state);
     shared.settle(node, outcomes);
-    throttle(throttle_time_ms);
     Ok(())
-}
-
-/// Honours a quota (KIP-219) by taking the next answer later, which holds up the next request.
-fn throttle(throttle_time_ms: i32) {
-    const THROTTLE_CAP_MS: u64 = 1_000;
-    if let Ok(ms) = u64::try_from(throttle_time_ms)
-        && ms > 0
-    {
-        std::thread::sleep(Duration::from_millis(ms.min(THROTTLE_CAP_MS)));
-    }
 }

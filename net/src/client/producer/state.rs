@@ -10,8 +10,9 @@ use std::{
 };
 
 use super::{
-    accumulator::{Accumulator, Done, Verdict},
+    accumulator::{Accumulator, Done, Sticky, Verdict},
     batch::{Batch, Callback},
+    batching::RequestTotals,
 };
 use crate::client::{
     cluster::Cluster,
@@ -30,6 +31,8 @@ pub struct TopicState {
     pub available: Vec<i32>,
     /// Chooses among them.
     pub partitioner: Partitioner,
+    /// Where records without a key go.
+    pub(super) sticky: Option<Sticky>,
     /// Why the broker does not describe it, as of the last answer.
     pub failure: Option<ClientError>,
 }
@@ -45,6 +48,15 @@ pub struct Node {
     pub sent: VecDeque<Instant>,
     /// Whether a sender runs for it.
     pub has_sender: bool,
+    /// When its last throttle time ends.
+    throttled_until: Option<Instant>,
+}
+
+impl Node {
+    /// `at`, or the end of the throttle time if that is later.
+    fn unthrottled(&self, at: Instant) -> Instant {
+        self.throttled_until.map_or(at, |until| until.max(at))
+    }
 }
 
 /// Everything behind the mutex.
@@ -62,6 +74,10 @@ pub struct State<O = Callback> {
     pub metadata_as_of: Option<Instant>,
     /// Set at the end: threads return.
     pub stopped: bool,
+    /// What has been sent.
+    pub totals: RequestTotals,
+    /// The longest throttle time that is honoured.
+    throttle_max_ms: u64,
     idle_senders: usize,
     waiting_callers: usize,
     seed: u64,
@@ -242,6 +258,8 @@ impl<O> State<O> {
             metadata_wanted: false,
             metadata_as_of: None,
             stopped: false,
+            totals: RequestTotals::default(),
+            throttle_max_ms: config.client.request_timeout_ms,
             idle_senders: 0,
             waiting_callers: 0,
             seed,
@@ -267,6 +285,20 @@ impl<O> State<O> {
         self.queues.fail_rest_of_transaction(done);
     }
 
+    /// Notes the throttle time of a response, during which `node` gets no request (KIP-219).
+    /// librdkafka goes on sending, and the broker leaves those requests unread.
+    pub fn throttle(&mut self, node: i32, throttle_time_ms: i32) {
+        let Ok(ms @ 1..) = u64::try_from(throttle_time_ms) else { return };
+        self.totals.throttle_total_ms = self.totals.throttle_total_ms.saturating_add(ms);
+        self.totals.throttle_longest_ms = self.totals.throttle_longest_ms.max(ms);
+        if let Some(node) = self.nodes.get_mut(&node)
+            && !self.queues.batching.is_librdkafka()
+        {
+            let pause = Duration::from_millis(ms.min(self.throttle_max_ms));
+            node.throttled_until = Some(node.unthrottled(Instant::now() + pause));
+        }
+    }
+
     /// What is to be done for the node `id` at `now`, whose answers may take `request_timeout`.
     pub fn work_of(
         &mut self,
@@ -276,10 +308,10 @@ impl<O> State<O> {
         request_timeout: Duration,
     ) -> Option<Work<O>> {
         let node = self.nodes.get_mut(&id)?;
-        if node.sent.front().is_some_and(|&at| now >= at + request_timeout) {
+        if node.sent.front().is_some_and(|&at| now >= node.unthrottled(at) + request_timeout) {
             return Some(Work::Overdue);
         }
-        if node.sent.len() >= max_in_flight {
+        if node.sent.len() >= max_in_flight || node.unthrottled(now) > now {
             return None;
         }
         let mut batches = Vec::new();
@@ -288,6 +320,9 @@ impl<O> State<O> {
             return None;
         }
         node.sent.push_back(now);
+        self.totals.requests += 1;
+        self.totals.batches += batches.len() as u64;
+        self.totals.records += batches.iter().map(|it| it.pending.len() as u64).sum::<u64>();
         // Another partition is first the next time, so that none starves when requests are full.
         if !node.slots.is_empty() {
             node.slots.rotate_left(1);
@@ -303,13 +338,13 @@ impl<O> State<O> {
         request_timeout: Duration,
     ) -> Option<Instant> {
         let node = self.nodes.get(&id)?;
-        let overdue = node.sent.front().map(|&at| at + request_timeout);
+        let overdue = node.sent.front().map(|&at| node.unthrottled(at) + request_timeout);
         let sendable = if node.sent.len() < max_in_flight {
             node.slots.iter().filter_map(|&slot| self.queues.sendable_at(slot)).min()
         } else {
             None
         };
-        [overdue, sendable].into_iter().flatten().min()
+        [overdue, sendable.map(|at| node.unthrottled(at))].into_iter().flatten().min()
     }
 
     /// The topic, made known if it is not; the control thread then asks for it.
@@ -320,7 +355,9 @@ impl<O> State<O> {
             let topic = TopicState {
                 slots: Vec::new(),
                 available: Vec::new(),
-                partitioner: Partitioner::new(config.partitioner, config.batch_size, self.seed),
+                // The accumulator decides when to leave a partition, so each choice is a new one.
+                partitioner: Partitioner::new(config.partitioner, 0, self.seed),
+                sticky: None,
                 failure: None,
             };
             self.topics.insert(name.into(), topic);

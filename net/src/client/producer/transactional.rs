@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Producer, ProducerRecord, slot_of, state::Transactional};
+use super::{Producer, ProducerRecord, slot_of, state::Transactional, wall_ms};
 use crate::client::{
     config::ProducerConfig,
     error::{ClientError, Result},
@@ -34,9 +34,10 @@ impl Producer {
 
     /// Returns the topic and the partition that `record` should go to.
     pub(crate) fn choose_partition(&self, record: &ProducerRecord<'_>) -> Result<(Arc<str>, i32)> {
-        let deadline = Instant::now() + Duration::from_millis(self.shared.config.max_block_ms);
+        let now = Instant::now();
+        let deadline = now + Duration::from_millis(self.shared.config.max_block_ms);
         let mut state = self.known_topic(record.topic, deadline)?;
-        let slot = slot_of(&mut state, record)?;
+        let slot = slot_of(&mut state, now, record, record.timestamp_ms.unwrap_or_else(wall_ms))?;
         let (topic, partition) = state.queues.place(slot);
         Ok((topic.clone(), partition))
     }

@@ -17,7 +17,7 @@ use super::{
     config::ProducerConfig,
     error::{ClientError, Kind, Result},
     group::{GroupMetadata, Offsets},
-    producer::{Callback, Producer, ProducerRecord},
+    producer::{Batching, Callback, Producer, ProducerRecord, RequestTotals},
     security::ClientSecurity,
 };
 use crate::wire::ErrorCode;
@@ -94,6 +94,17 @@ impl TransactionalProducer {
     /// As [`Producer::set_compression_level`].
     pub fn set_compression_level(&self, level: Option<i32>) {
         self.producer.set_compression_level(level);
+    }
+
+    /// Chooses whose batching rules to follow. Call it before the first record.
+    pub fn set_batching(&self, batching: Batching) {
+        self.producer.set_batching(batching);
+    }
+
+    /// Returns what has been sent, and for how long the brokers have throttled it.
+    #[must_use]
+    pub fn request_totals(&self) -> RequestTotals {
+        self.producer.request_totals()
     }
 
     /// Returns what the producer may do next. A record that fails in the background changes the

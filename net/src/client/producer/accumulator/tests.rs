@@ -1,6 +1,9 @@
 use std::sync::Mutex;
 
-use millrace_engine::fuzz::{Random, runs};
+use millrace_engine::{
+    batch::NewRecord,
+    fuzz::{Random, runs},
+};
 
 use super::*;
 

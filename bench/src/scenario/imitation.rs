@@ -1,0 +1,119 @@
+//! The client whose batching the native driver imitates, and that client's names for settings.
+
+use std::{fmt, time::Duration};
+
+use clap::ValueEnum;
+use millrace_engine::text::{escape_controls, split_setting};
+use millrace_net::client::{
+    config::ProducerConfig,
+    error::{ClientError, Result},
+    producer::Batching,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{Driver, Workload, conflicts::PRODUCER_FIELDS};
+use crate::{compression, settings::lacking};
+
+/// The settings of librdkafka that [`Batching`] holds.
+const BATCH_RECORDS: &str = "batch.num.messages";
+const QUEUED_RECORDS: &str = "queue.buffering.max.messages";
+const STICKY_MS: &str = "sticky.partitioning.linger.ms";
+
+/// Whose rules the native driver follows when it forms batches and requests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum BatchAs {
+    /// Apache Kafka's Java client
+    #[default]
+    Java,
+    /// librdkafka, and the clients that are built on it
+    Librdkafka,
+}
+
+impl BatchAs {
+    /// The driver that runs the real client.
+    #[must_use]
+    pub fn driver(self) -> Driver {
+        match self {
+            Self::Java => Driver::Java,
+            Self::Librdkafka => Driver::Librdkafka,
+        }
+    }
+}
+
+impl fmt::Display for BatchAs {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.driver().fmt(out)
+    }
+}
+
+impl Workload {
+    /// The client that runs the load, or that the native driver imitates.
+    #[must_use]
+    pub fn client(&self) -> BatchAs {
+        match self.driver {
+            Driver::Native => self.batch_as,
+            Driver::Java => BatchAs::Java,
+            Driver::Librdkafka => BatchAs::Librdkafka,
+        }
+    }
+
+    /// The rules of the native producer. Fails if a setting of them is no number.
+    pub(crate) fn batching(&self) -> Result<Batching> {
+        if self.client() == BatchAs::Java {
+            return Ok(Batching::Java);
+        }
+        let number = |name: &str| {
+            let mut settings = self.producer_property.iter().filter_map(|it| split_setting(it));
+            let parsed = settings.rfind(|it| it.0 == name).map(|(_, value)| {
+                let text = format!("{name}={}: expected an integer", escape_controls(value));
+                value.parse::<u32>().map_err(|_| ClientError::invalid(text))
+            });
+            parsed.transpose()
+        };
+        Ok(Batching::Librdkafka {
+            batch_records: number(BATCH_RECORDS)?.unwrap_or(10_000) as usize,
+            queued_records: number(QUEUED_RECORDS)?.unwrap_or(0) as usize,
+            sticky: Duration::from_millis(number(STICKY_MS)?.map_or(2 * self.linger_ms, u64::from)),
+        })
+    }
+
+    /// The compression level of the native producer. Fails if it is out of range.
+    pub(crate) fn compression_level(&self, config: &ProducerConfig) -> Result<Option<i32>> {
+        compression::level(config, &self.native_properties())
+    }
+
+    /// The producer properties under the native client's names, without those of [`Batching`].
+    pub(super) fn native_properties(&self) -> Vec<String> {
+        if (self.driver, self.batch_as) != (Driver::Native, BatchAs::Librdkafka) {
+            return self.producer_property.clone();
+        }
+        let level = format!("compression.{}.level", self.compression_type.to_ascii_lowercase());
+        let translated = |property: &String| {
+            let Some((name, value)) = split_setting(property) else {
+                return Some(property.clone());
+            };
+            let name = match (name, value.parse::<u32>()) {
+                (BATCH_RECORDS | QUEUED_RECORDS | STICKY_MS, _) => return None,
+                ("queue.buffering.max.kbytes", Ok(kib)) => {
+                    return Some(format!("buffer.memory={}", u64::from(kib) << 10));
+                }
+                ("compression.level", Ok(1..)) if compression::is_level(&level) => &level,
+                ("message.max.bytes", _) => "max.request.size",
+                ("message.send.max.retries", _) => "retries",
+                _ => PRODUCER_FIELDS.iter().find(|it| it.1 == name).map_or(name, |it| it.0),
+            };
+            Some(format!("{name}={value}"))
+        };
+        self.producer_property.iter().filter_map(translated).collect()
+    }
+
+    /// A notice for each setting that has no effect because the native client lacks it.
+    pub(super) fn lacking_settings(&self) -> Vec<String> {
+        match self.driver {
+            Driver::Native => lacking(&self.native_properties(), &self.consumer_property),
+            _ => Vec::new(),
+        }
+    }
+}
