@@ -13,6 +13,7 @@ mod calendar;
 pub mod compare;
 mod compression;
 mod delivery;
+pub mod hosts;
 pub mod kafka;
 pub mod latency;
 mod limit;

@@ -3,9 +3,11 @@
 //! Kafka's protocol tells neither. Millrace is recognized by the names of its settings. A version,
 //! and Apache Kafka, are recognized only by the files of a process on this host.
 
-use std::{fs, os::unix::fs::MetadataExt};
+use std::{fs, os::unix::fs::MetadataExt, process::Command};
 
 use millrace_net::client::admin::ConfigEntry;
+
+use crate::accounting::process::command_line;
 
 /// Whether the broker with these settings is Millrace.
 pub fn is_millrace(settings: &[ConfigEntry]) -> bool {
@@ -22,6 +24,33 @@ pub fn name(settings: &[ConfigEntry], pid: Option<u32>) -> Option<String> {
         Some(_) => format!("Millrace {}", env!("CARGO_PKG_VERSION")),
         None => "Millrace".to_owned(),
     })
+}
+
+/// The same from the process alone, which may belong to another user.
+pub fn of_process(pid: u32) -> Option<String> {
+    let words = command_line(pid);
+    if is_this_program(pid) {
+        return Some(format!("Millrace {}", env!("CARGO_PKG_VERSION")));
+    }
+    if words.first()?.rsplit('/').next()?.starts_with("millrace") {
+        return Some(
+            version_of(pid).map_or_else(|| "Millrace".into(), |it| format!("Millrace {it}")),
+        );
+    }
+    let mut class_path = words.iter().flat_map(|it| it.split([':', '/']));
+    kafka_jar(pid).or_else(|| class_path.find_map(from_jar_name))
+}
+
+/// Asks the program of `pid`, but only if this user is running it anyway.
+fn version_of(pid: u32) -> Option<String> {
+    let user = |process: &str| fs::metadata(format!("/proc/{process}")).ok().map(|it| it.uid());
+    let mounts = |process: &str| fs::read_link(format!("/proc/{process}/ns/mnt")).ok();
+    let pid = pid.to_string();
+    if user(&pid) != user("self") || mounts(&pid) != mounts("self") {
+        return None;
+    }
+    let output = Command::new(format!("/proc/{pid}/exe")).arg("--version").output().ok()?;
+    Some(str::from_utf8(&output.stdout).ok()?.split_whitespace().nth(1)?.to_owned())
 }
 
 fn is_this_program(pid: u32) -> bool {

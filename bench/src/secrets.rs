@@ -133,7 +133,7 @@ impl RunFigures {
 }
 
 /// Hides the secrets of a scenario's TOML, and returns their values.
-fn hide_in_scenario(toml: &mut String) -> Vec<String> {
+pub(crate) fn hide_in_scenario(toml: &mut String) -> Vec<String> {
     let Ok(mut scenario) = Workload::parse("", toml) else {
         *toml = toml.split('\n').map(hidden).collect::<Vec<_>>().join("\n");
         return Vec::new();

@@ -11,6 +11,7 @@ use millrace_net::client::{
     cluster::{PartitionInfo, TopicInfo},
     error::{ClientError, Kind, Result},
 };
+use serde::{Deserialize, Serialize};
 
 /// How long a topic that was made may be without leaders.
 const LEADERS_LIMIT: Duration = Duration::from_secs(60);
@@ -25,7 +26,7 @@ const UNKNOWN: &str = "unknown";
 const ALWAYS: [&str; 3] = ["compression.type", "flush.messages", "min.insync.replicas"];
 
 /// What a report says about the topic.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Topic {
     /// Its name.
     pub name: String,

@@ -6,6 +6,7 @@ mod admin_turns;
 mod bench_backlog;
 mod bench_faults;
 mod bench_files;
+mod bench_hosts;
 mod bench_loads;
 mod bench_run;
 mod bench_settings;

@@ -48,7 +48,7 @@ pub fn facts() -> BTreeMap<String, String> {
 /// Device, type and options of the file system on which the process `pid` finds `path`.
 #[must_use]
 pub fn file_system(pid: u32, path: &str) -> Option<String> {
-    let path = fs::read_link(format!("/proc/{pid}/cwd")).ok()?.join(path);
+    let path = fs::read_link(format!("/proc/{pid}/cwd")).unwrap_or_default().join(path);
     let path = path.canonicalize().unwrap_or(path);
     let mounts = fs::read_to_string(format!("/proc/{pid}/mounts")).ok()?;
     let mounts = mounts.lines().map(|line| line.split(' ').collect::<Vec<_>>());
@@ -60,7 +60,10 @@ pub fn file_system(pid: u32, path: &str) -> Option<String> {
 /// The name, model, size and write cache of the disk on which the process `pid` finds `path`.
 pub(crate) fn disk(pid: u32, path: &str) -> Option<String> {
     let base = if path.starts_with('/') { "root" } else { "cwd" };
-    let device = fs::metadata(format!("/proc/{pid}/{base}/{path}")).ok()?.dev();
+    let seen = fs::metadata(format!("/proc/{pid}/{base}/{path}")).ok().map(|it| it.dev());
+    // The directories of another user's process are hidden, but its mounts are not.
+    let mounted = || Some(fs::metadata(file_system(pid, path)?.split(' ').nth(2)?).ok()?.rdev());
+    let device = seen.or_else(mounted)?;
     let (major, minor) = ((device >> 8) & 0xfff, (device & 0xff) | ((device >> 12) & 0xfff00));
     let mut folder = fs::canonicalize(format!("/sys/dev/block/{major}:{minor}")).ok()?;
     if folder.join("partition").exists() {

@@ -3,7 +3,8 @@
 use std::{
     fs,
     net::{IpAddr, SocketAddr, ToSocketAddrs},
-    path::Path,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
 };
 
 /// State of a listening socket in `/proc/net/tcp`.
@@ -13,19 +14,30 @@ const LISTEN: &str = "0A";
 /// that is on this host and ours to look at.
 #[must_use]
 pub fn process_behind(servers: &str) -> Option<u32> {
-    let port = local_port(servers)?;
-    let inode = ["/proc/net/tcp", "/proc/net/tcp6"]
-        .into_iter()
-        .filter_map(|table| fs::read_to_string(table).ok())
-        .find_map(|table| inode_of(&table, port))?;
-    owner(&format!("socket:[{inode}]"))
+    let addresses = local_addresses(servers);
+    let port = addresses.first()?.port();
+    let tables = ["/proc/net/tcp", "/proc/net/tcp6"];
+    let tables = tables.map(|it| fs::read_to_string(it).unwrap_or_default());
+    let sockets = tables.iter().flat_map(|it| it.lines()).filter_map(|it| Socket::parse(it, port));
+    let socket = sockets
+        .filter(|it| {
+            it.address.is_unspecified() || addresses.iter().any(|to| to.ip() == it.address)
+        })
+        .min_by_key(|it| it.address.is_unspecified())?;
+    let link = format!("socket:[{}]", socket.inode);
+    let owner = processes().find(|(_, path)| holds(path, &link));
+    owner.map(|it| it.0).or_else(|| only_broker_of(socket.user))
 }
 
 /// The port of the first of `servers`, if that is on this host.
 pub(crate) fn local_port(servers: &str) -> Option<u16> {
-    let first = servers.split(',').next()?.trim();
-    let is_here = |address: &SocketAddr| address.ip().is_loopback() || is_own(address.ip());
-    Some(first.to_socket_addrs().ok()?.find(is_here)?.port())
+    Some(local_addresses(servers).first()?.port())
+}
+
+fn local_addresses(servers: &str) -> Vec<SocketAddr> {
+    let first = servers.split(',').next().unwrap_or_default().trim();
+    let all = first.to_socket_addrs().into_iter().flatten();
+    all.filter(|address| address.ip().is_loopback() || is_own(address.ip())).collect()
 }
 
 /// Only an address of this host can be bound.
@@ -33,20 +45,47 @@ fn is_own(address: IpAddr) -> bool {
     std::net::UdpSocket::bind((address, 0)).is_ok()
 }
 
-fn inode_of(table: &str, port: u16) -> Option<String> {
-    let suffix = format!(":{port:04X}");
-    let mut rows = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let row = rows.find(|row| row.len() > 9 && row[1].ends_with(&suffix) && row[3] == LISTEN)?;
-    Some(row[9].to_owned())
+/// A listening socket.
+struct Socket {
+    address: IpAddr,
+    user: u32,
+    inode: u64,
 }
 
-fn owner(socket: &str) -> Option<u32> {
-    let processes = fs::read_dir("/proc").ok()?.filter_map(Result::ok);
-    let mut numbered = processes.filter_map(|entry| {
-        let pid = entry.file_name().to_str()?.parse::<u32>().ok()?;
-        Some((pid, entry.path()))
+impl Socket {
+    /// The socket of a line of `/proc/net/tcp`, if it listens on `port`.
+    fn parse(line: &str, port: u16) -> Option<Self> {
+        let row: Vec<_> = line.split_whitespace().collect();
+        let hex = row.get(1).filter(|_| row.len() > 9 && row[3] == LISTEN)?;
+        let hex = hex.strip_suffix(&format!(":{port:04X}"))?;
+        let words =
+            (0..).step_by(8).map_while(|at| u32::from_str_radix(hex.get(at..at + 8)?, 16).ok());
+        let bytes: Vec<u8> = words.flat_map(u32::to_ne_bytes).collect();
+        let address = match <[u8; 4]>::try_from(bytes) {
+            Ok(bytes) => IpAddr::from(bytes),
+            Err(bytes) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_canonical(),
+        };
+        Some(Self { address, user: row[7].parse().ok()?, inode: row[9].parse().ok()? })
+    }
+}
+
+fn processes() -> impl Iterator<Item = (u32, PathBuf)> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path())))
+}
+
+/// The sockets of another user's processes are hidden, but their command lines are not.
+fn only_broker_of(user: u32) -> Option<u32> {
+    let is_broker = |words: &[String]| {
+        let has = |word: &str| words.iter().any(|it| it == word);
+        has("kafka.Kafka") || has("serve") && words[0].contains("millrace")
+    };
+    let mut brokers = processes().filter(|(pid, path)| {
+        fs::metadata(path).is_ok_and(|it| it.uid() == user)
+            && fs::read_link(path.join("exe")).is_err()
+            && is_broker(&super::process::command_line(*pid))
     });
-    numbered.find(|(_, path)| holds(path, socket)).map(|(pid, _)| pid)
+    brokers.next().filter(|_| brokers.next().is_none()).map(|it| it.0)
 }
 
 fn holds(process: &Path, socket: &str) -> bool {
@@ -67,6 +106,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("it is bound").to_string();
         assert_eq!(process_behind(&format!("{address},other:1")), Some(std::process::id()));
+        assert_eq!(process_behind(&address.replace(".1:", ".2:")), None, "another address");
         drop(listener);
         assert_eq!(process_behind(&address), None);
         // Of a network for documentation (RFC 5737): nobody's.

@@ -2,13 +2,15 @@
 
 use std::{fs, path::Path, time::Duration};
 
+use serde::{Deserialize, Serialize};
+
 use super::process::TICKS_PER_SECOND;
 
 /// Bytes of a sector in `/proc/diskstats`, whatever the disk's own are.
 const SECTOR_BYTES: u64 = 512;
 
 /// Counters of the whole host; each `None` where the kernel does not tell.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Machine {
     /// Written to all disks.
     pub disk_written_bytes: Option<u64>,

@@ -16,9 +16,10 @@ pub use listener::process_behind;
 pub use machine::Machine;
 pub(crate) use machine::{DiskActivity, disk_read_bytes};
 use process::Usage;
+use serde::{Deserialize, Serialize};
 
 /// Counters at one moment.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Sample {
     /// Since the start of the load.
     pub at: Duration,
@@ -57,7 +58,37 @@ pub struct Spent {
     pub core_loads: Vec<f64>,
 }
 
+impl Spent {
+    /// The CPU time of all processes and kernel threads.
+    pub(crate) fn host_cpu(&self) -> Option<Duration> {
+        let cores = self.core_loads.iter().copied().reduce(Add::add)?;
+        let time = Duration::try_from_secs_f64(self.time.as_secs_f64() * cores).ok()?;
+        Some(time.saturating_sub(self.steal.unwrap_or_default()))
+    }
+}
+
+/// The sum, if both parts are known.
+pub(crate) fn both<T: Add<Output = T>>(one: Option<T>, other: Option<T>) -> Option<T> {
+    Some(one? + other?)
+}
+
 impl Sample {
+    /// Adds the brokers and the counters of another host.
+    pub(crate) fn with_host(self, other: Self) -> Self {
+        let (one, two) = (self.machine, other.machine);
+        let is_known = !one.idle.is_empty() && !two.idle.is_empty();
+        let machine = Machine {
+            disk_written_bytes: both(one.disk_written_bytes, two.disk_written_bytes),
+            disk_flushes: both(one.disk_flushes, two.disk_flushes),
+            steal: both(one.steal, two.steal),
+            network_sent_bytes: both(one.network_sent_bytes, two.network_sent_bytes),
+            network_received_bytes: both(one.network_received_bytes, two.network_received_bytes),
+            idle: if is_known { [one.idle, two.idle].concat() } else { Vec::new() },
+        };
+        let broker_switches = both(self.broker_switches, other.broker_switches);
+        Self { broker: both(self.broker, other.broker), broker_switches, machine, ..self }
+    }
+
     /// Now, at `at` since the start, of the processes `brokers` and a load generator that has used
     /// `client`.
     #[must_use]

@@ -61,6 +61,12 @@ pub fn tree(root: u32) -> Vec<u32> {
     tree
 }
 
+/// The program and the arguments of the process `pid`.
+pub(crate) fn command_line(pid: u32) -> Vec<String> {
+    let bytes = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect()
+}
+
 /// How often the kernel took the CPU from one of the living threads of `pid`, or one gave it up.
 pub(crate) fn context_switches(pid: u32) -> Option<u64> {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).ok()?;

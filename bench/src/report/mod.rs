@@ -18,6 +18,7 @@ mod floor;
 mod grid;
 mod heat;
 mod host;
+mod hosts;
 mod junit;
 mod manifest;
 mod markdown;

@@ -3,7 +3,7 @@
 use super::{
     answer, backlog,
     chart::{self, Size, figure, half, section},
-    export, faults, figures, floor, heat, host, manifest,
+    export, faults, figures, floor, heat, host, hosts, manifest,
     markup::{Element, element},
     percentiles::{self, Curve, Pick},
     points::{self, Series},
@@ -75,7 +75,7 @@ fn scenario(runs: &[&RunFigures]) -> Element {
     if backlog::is_all(&views) {
         // The latency of its writes says nothing, because they need not keep their schedule.
         let delivery = section("Delivery", "").child(figures::delivery(&views));
-        return top.child(delivery).child(measured(runs, &views));
+        return top.child(delivery).children(hosts::of(runs)).child(measured(runs, &views));
     }
     top.children(fault_section(&views, faults::timelines))
         .children(distribution(runs, &views))
@@ -85,6 +85,7 @@ fn scenario(runs: &[&RunFigures]) -> Element {
         .children(by_partition(&views))
         .children(noise(&views))
         .child(section("All metrics", FIGURES_NOTE).child(figures::tables(&views)))
+        .children(hosts::of(runs))
         .child(measured(runs, &views))
 }
 
@@ -102,6 +103,7 @@ fn sweep(runs: &[&RunFigures]) -> Element {
         .children(fault_section(&TargetView::all(runs), |_| Vec::new()))
         .children(backlog_section(&TargetView::all(runs)))
         .child(section("All data points", FIGURES_NOTE).child(tables))
+        .children(hosts::of(runs))
         .child(measured(runs, &views))
 }
 
@@ -114,9 +116,7 @@ fn backlog_section(views: &[TargetView<'_>]) -> Option<Element> {
 const BACKLOG_NOTE: &str = "The consumers start when the producers have finished, and the read \
     ends when every subscription has every record. The rate is that of all subscriptions \
     together. CPU time and disk reads count only during the read, and the disk reads are those of \
-    the whole host. Broker CPU is the sum of all nodes if the benchmark started them. For a target \
-    given by its address, it covers only one process and its children: the one that listens \
-    there, or that of --broker-pid.";
+    the brokers' whole hosts. Broker CPU is the sum of all nodes, or that of --broker-pid.";
 
 /// The faults as `timelines` draws them, and as tables.
 fn fault_section(

@@ -26,7 +26,7 @@ pub(crate) use backlog::BacklogReading;
 pub use fault::{FaultDelivery, FaultFigures, FaultKind, Gap};
 pub(crate) use fault::{HandBack, hand_back_name};
 pub use latency::{CurvePoint, Latency, Stages};
-pub use observed::{HostFigures, LimitCheck, PartitionFigures, StoredBatches, Throttling};
+pub use observed::{HostFigures, HostUse, LimitCheck, PartitionFigures, StoredBatches, Throttling};
 pub use plan::{Estimate, Goal, KNEE_RULE, Knee, Lineup, Point, Preference, Question, WorkerClock};
 pub use series::{HeatMap, SecondFigures};
 
@@ -226,8 +226,11 @@ pub struct TargetFigures {
     pub topic: BTreeMap<String, String>,
     /// A sample of the batches that the broker stored.
     pub stored_batches: Option<StoredBatches>,
-    /// The stalls and the CPU time of the host on which the benchmark ran.
+    /// The stalls of the worst host, and the CPU time of the brokers' hosts or else of this one.
     pub host: Option<HostFigures>,
+    /// Each host with brokers or clients, if the run used workers or other hosts.
+    #[serde(default)]
+    pub hosts: Vec<HostUse>,
     /// What each partition delivered, if consumers read a single topic during the load.
     #[serde(default)]
     pub partitions: Vec<PartitionFigures>,

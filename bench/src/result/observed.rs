@@ -1,6 +1,6 @@
 //! What was observed beside the latencies: stored batches, the host, partitions and limits.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
@@ -55,6 +55,30 @@ pub struct HostFigures {
     pub cpu_wait_p99_us: f64,
     /// CPU time of all processes and kernel threads, for each acknowledged record.
     pub cpu_us_per_record: Option<f64>,
+}
+
+/// What one host did after the warm-up, over all repetitions.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HostUse {
+    /// Its ssh destination, its address, or its Kubernetes node and pod.
+    pub name: String,
+    /// Its hardware and kernel, with its broker's product, disk and file system.
+    pub facts: BTreeMap<String, String>,
+    /// Whether a broker's process was found on it.
+    pub runs_brokers: bool,
+    /// Whether it was there to run producers and consumers.
+    pub runs_clients: bool,
+    /// The seconds over which the CPU time was measured.
+    pub measured_s: f64,
+    /// The CPU seconds of all its processes and kernel threads.
+    pub cpu_s: Option<f64>,
+    /// The CPU seconds of its brokers.
+    pub broker_cpu_s: Option<f64>,
+    /// The CPU seconds of its producers and consumers.
+    pub client_cpu_s: Option<f64>,
+    /// What its timer thread saw.
+    pub stalls: Option<HostFigures>,
 }
 
 /// What one partition delivered to all subscriptions after the warm-up.

@@ -123,6 +123,7 @@ fn observed() -> TargetFigures {
         topic: [("a".to_owned(), "b".to_owned())].into(),
         stored_batches: Some(StoredBatches::default()),
         host: Some(HostFigures { cpu_us_per_record: Some(1.5), ..HostFigures::default() }),
+        hosts: vec![super::HostUse { cpu_s: Some(1.5), ..Default::default() }],
         partitions: vec![PartitionFigures::default()],
         committed_offsets: Some(1),
         batches_per_request: Some(1.5),

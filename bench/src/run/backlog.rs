@@ -5,15 +5,17 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::consumers::Read;
 use crate::{
-    accounting::{disk_read_bytes, process::Usage},
+    accounting::{both, disk_read_bytes, process::Usage},
     latency::microseconds,
     result::BacklogFigure,
 };
 
 /// The counters at one end of the read.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Counters {
     broker_cpu: Option<Duration>,
     client_cpu: Duration,
@@ -29,10 +31,16 @@ impl Counters {
         let disk_read_bytes = broker_cpu.and_then(|_| disk_read_bytes());
         Self { broker_cpu, client_cpu: client.cpu, disk_read_bytes }
     }
+
+    /// Adds the brokers and the disks of another host.
+    pub fn with_host(self, other: Self) -> Self {
+        let disk_read_bytes = both(self.disk_read_bytes, other.disk_read_bytes);
+        Self { broker_cpu: both(self.broker_cpu, other.broker_cpu), disk_read_bytes, ..self }
+    }
 }
 
 /// The read of one load's backlog.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct BacklogRead {
     /// When the consumers were let go, since the start of the load.
     pub began: Duration,

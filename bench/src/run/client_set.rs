@@ -29,7 +29,9 @@ use super::{
 use crate::{
     accounting::process::Usage,
     delivery::Ledger,
-    recording::Acknowledgements,
+    hosts::Host,
+    latency::Distribution,
+    recording::{Acknowledgements, SecondOfAcks},
     records::{Cache, Records},
     result::WorkerClock,
 };
@@ -58,6 +60,37 @@ pub trait ClientSet {
     /// How its clock stands to ours, where it has another.
     fn clock(&self) -> Option<WorkerClock> {
         None
+    }
+    /// Its worker, if it is in another process.
+    fn host(&self) -> Option<Arc<Host>> {
+        None
+    }
+    /// How long a call takes to reach it and to return.
+    fn round_trip(&self) -> Duration {
+        Duration::ZERO
+    }
+}
+
+/// The acknowledgements so far. It is small, because the producers wait while it is copied.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Checkpoint {
+    latency: Distribution,
+    by_second: Vec<u64>,
+    last: Duration,
+}
+
+impl Checkpoint {
+    pub fn is_empty(&self) -> bool {
+        self.latency.count() == 0
+    }
+
+    pub fn into_results(self) -> ClientResults {
+        let mut results = ClientResults::default();
+        let second = |acknowledged| SecondOfAcks { latencies: Default::default(), acknowledged };
+        results.handed.counted = self.latency.count();
+        results.acks.seconds = self.by_second.into_iter().map(second).collect();
+        (results.acks.times.ack, results.acks.last) = (self.latency, self.last);
+        results
     }
 }
 
@@ -129,6 +162,23 @@ impl Local {
     /// One whose native producers run on this CPU alone, if one is given.
     pub fn producing_on(producer_cpu: Option<usize>) -> Self {
         Self { producer_cpu, ..Self::default() }
+    }
+
+    pub fn checkpoint(&self) -> Result<Checkpoint> {
+        let mut all = Checkpoint::default();
+        for recorder in &self.load()?.shared.recorders {
+            let acks = recorder.lock().unwrap_or_else(PoisonError::into_inner);
+            all.by_second.resize(all.by_second.len().max(acks.seconds.len()), 0);
+            all.by_second
+                .iter_mut()
+                .zip(&acks.seconds)
+                .for_each(|(sum, it)| *sum += it.acknowledged);
+            all.last = all.last.max(acks.last);
+            let latency = acks.times.ack.clone();
+            drop(acks);
+            all.latency.add(&latency);
+        }
+        Ok(all)
     }
 
     fn load(&self) -> Result<&Load> {

@@ -81,7 +81,14 @@ impl Recorded {
                     .to_owned(),
             );
         }
-        if loads.iter().any(|load| load.is_unchecked) {
+        notices.extend(loads.first().into_iter().flat_map(|it| it.notices.clone()));
+        if loads.iter().any(|load| load.loss.is_some()) {
+            notices.push(
+                "the last load was not checked for lost records; of a lost worker it has only the \
+                 acknowledgements up to its last checkpoint"
+                    .to_owned(),
+            );
+        } else if loads.iter().any(|load| load.is_unchecked) {
             notices.push(
                 "the signal ended the read of the records, so they were not checked for loss"
                     .to_owned(),
@@ -147,7 +154,7 @@ type Pick = fn(&Measurement) -> Option<Distribution>;
 impl Log {
     /// The logs of a target.
     fn of(target: &str, scenario: &Workload, loads: &[Measurement]) -> Vec<Self> {
-        let Some((started, first)) = loads.first().and_then(|load| load.started) else {
+        let Some(started) = loads.first().and_then(|load| load.started) else {
             return Vec::new();
         };
         let kinds: [(&str, Pick); 3] = [
@@ -157,7 +164,7 @@ impl Log {
         ];
         let log = |(kind, latencies): (&str, fn(&Measurement) -> Option<Distribution>)| {
             let interval = |load: &Measurement| {
-                let since = load.started?.1 - first;
+                let since = load.started?.duration_since(started).unwrap_or_default();
                 Some((
                     since + scenario.warmup(),
                     load.end(scenario) - scenario.warmup(),
@@ -173,7 +180,7 @@ impl Log {
 }
 
 /// An address as part of a file's name.
-fn file_name(target: &str) -> String {
+pub(crate) fn file_name(target: &str) -> String {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || letter == '.';
     let name: String =
         target.chars().map(|letter| if plain(letter) { letter } else { '-' }).collect();

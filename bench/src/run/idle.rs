@@ -12,6 +12,7 @@ use std::{
 };
 
 use millrace_net::client::error::Result;
+use serde::{Deserialize, Serialize};
 
 use super::measurement::{Measurement, TEMPORARY_TOPIC, interrupted};
 use crate::{
@@ -59,7 +60,7 @@ trait Host {
 }
 
 /// The disks of this host, between the loads of a run.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Disks {
     /// Whether a broker or the fsync floor uses them.
     are_used: bool,
@@ -91,6 +92,11 @@ impl Disks {
         let mut host = ThisHost { disks: self, began: Instant::now(), syncing: None, go_on };
         let limit = limit(scenario).max(self.last_limit).min(host.most());
         self.are_used.then(|| wait(&mut host, limit)).transpose()
+    }
+
+    /// The same wait on another host, whose brokers write to `directories`.
+    pub fn with_directories(self, directories: Vec<PathBuf>) -> Self {
+        Self { are_used: !directories.is_empty(), directories, ..self }
     }
 
     /// Makes each wait end after `most`.

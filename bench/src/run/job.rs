@@ -109,6 +109,18 @@ impl Job {
         (0..self.scenario.producers).filter(move |number| place.has(*number as usize))
     }
 
+    /// Says how many of `count` workers get no client, if any.
+    pub fn idle_workers(&self, count: usize) -> Option<String> {
+        let places = (0..count).map(|number| SetPosition { number, count });
+        let idle =
+            places.filter(|it| self.producers(*it).count() + self.consumers(*it).count() == 0);
+        let idle = Some(idle.count()).filter(|it| *it > 0)?;
+        Some(format!(
+            "{idle} of the {count} workers had no producer and no consumer; raise --producers or \
+             --consumers, or use fewer workers"
+        ))
+    }
+
     /// Whether the members of consumer groups get their partitions before the load starts.
     pub fn joins_first(&self) -> bool {
         self.scenario.joins_groups() && self.scenario.consumer_delay_s == 0

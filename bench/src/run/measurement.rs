@@ -11,28 +11,27 @@ use millrace_net::client::{
     admin::{Admin, NewTopic, OffsetSpec},
     config::ConsumerConfig,
     consumer::Consumer,
-    error::{ClientError, Kind, Result},
+    error::{ClientError, Result},
     security::ClientSecurity,
 };
+use serde::{Deserialize, Serialize};
 
 use super::{
-    backlog::{BacklogRead, Counters},
+    backlog::BacklogRead,
     client_set::{ClientSet, Status},
     consumers::Read,
     faults::{FaultLog, Injector},
     groups,
+    host_watch::{HostLoad, HostWatch},
     job::{Clock, Job, SetPosition},
     layout::TopicPart,
     producers::Handed,
     read_back::BatchSample,
-    stalls::{Stalls, Timers},
+    stalls::Stalls,
 };
+pub(crate) use crate::hosts::interrupted;
 use crate::{
-    accounting::{
-        Sample,
-        process::{self, Usage},
-        prometheus::Metrics,
-    },
+    accounting::{Sample, process::Usage, prometheus::Metrics},
     broker,
     payload::new_run,
     recording::Acknowledgements,
@@ -59,10 +58,19 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
 const DRAIN_LIMIT: Duration = Duration::from_secs(3);
 
 /// What was seen of one load, before any figure is made of it.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Measurement {
     /// When the load started; `None` before.
-    pub started: Option<(SystemTime, Instant)>,
+    pub started: Option<SystemTime>,
+    /// The same on this process's clock, which a saved load lacks.
+    #[serde(skip)]
+    pub clock: Option<Clock>,
+    /// Each host, if others than this one took part.
+    pub hosts: Vec<HostLoad>,
+    /// Which worker or host was lost during the load. That ends it as a signal does.
+    pub loss: Option<String>,
+    /// What the user should know about the workers and the hosts.
+    pub notices: Vec<String>,
     /// Name and version of the client.
     pub client: String,
     /// What was handed over.
@@ -113,7 +121,7 @@ impl Measurement {
     }
 
     /// Whether every client worked until the end.
-    fn is_whole(&self) -> bool {
+    pub fn is_whole(&self) -> bool {
         self.cut_at.is_none()
             && self.handed.refused.is_none()
             && self.faults.failure.is_none()
@@ -191,11 +199,6 @@ fn delete(admin: &mut Admin, topics: &[&str]) -> Result<()> {
     admin.delete_topics(topics)?.into_iter().collect()
 }
 
-/// The error of a run whose progress callback wants no more.
-pub fn interrupted() -> ClientError {
-    ClientError::new(Kind::Closed, "interrupted")
-}
-
 /// Names the flag to use, because the factor often comes from a file that was written for a larger
 /// cluster. A topic that is kept may exist already, so the broker decides about it.
 fn check_replication(scenario: &Workload, admin: &mut Admin) -> Result<()> {
@@ -252,36 +255,43 @@ pub fn load(
     if job.joins_first() {
         await_members(job, client_sets, told)?;
     }
-    let brokers = target.into_iter().flat_map(Target::broker_pids).flat_map(process::tree);
-    let brokers: Vec<u32> = brokers.collect();
-    let lead: Duration = client_sets.iter().map(|_| LEAD).sum();
+    let mut others: Vec<_> = client_sets.iter().filter_map(|it| it.host()).collect();
+    let hosts = target.map(|it| HostWatch::new(job, it, others.clone()));
+    let mut hosts = hosts.transpose()?.unwrap_or_default();
+    seen.notices.extend(target.and_then(|it| hosts.notice(it)));
+    seen.notices.extend(job.idle_workers(others.len()));
+    others.extend_from_slice(target.map_or(&[], Target::hosts));
+    let loss = || others.iter().find_map(|it| it.loss());
+    let told: Told<'_> = &mut |at, rate| told(at, rate) && loss().is_none();
+    let lead: Duration = client_sets.iter().map(|it| LEAD + it.round_trip() * 2).sum();
     let clock = Clock::new(Instant::now() + lead);
-    seen.started = Some((SystemTime::now() + lead, clock.start()));
+    (seen.started, seen.clock) = (Some(SystemTime::now() + lead), Some(clock));
     client_sets.iter_mut().try_for_each(|client_set| client_set.start(clock.start()))?;
     let scraper = target.and_then(|it| it.prometheus.clone()).map(|it| it.watch(clock.start()));
-    let timers =
-        target.map(|it| Timers::start(clock, job.scenario.warmup(), &it.cpus)).unwrap_or_default();
-    let has_workers = client_sets.iter().any(|it| it.clock().is_some());
-    let timers_cpu = || if has_workers { Duration::ZERO } else { timers.cpu() };
-    let own = |all: Usage| Usage { cpu: all.cpu.saturating_sub(timers_cpu()), ..all };
+    if let Some(target) = target {
+        hosts.start(clock, &target.cpus);
+    }
+    let sample: Sampler<'_> = &mut |at, clients| hosts.sample(at, clients);
     if let Some(nodes) = faulted {
         ((seen.samples, seen.cut_at), seen.faults) =
-            watch_with_faults(job, client_sets, (clock, nodes, &own), told)?;
+            watch_with_faults(job, client_sets, (clock, nodes, sample), told)?;
         seen.arrivals = Some(job.arrivals.clone());
     } else {
-        let sample = |at, client| Sample::take(at, &brokers, own(client));
         (seen.samples, seen.cut_at) =
-            watch(&job.scenario, client_sets, (clock, &sample), &|| false, told)?;
+            watch(&job.scenario, client_sets, (clock, sample), &|| false, told)?;
     }
-    seen.stalls = timers.finish();
+    seen.stalls = hosts.stop_timers();
     seen.metrics = scraper.map(|it| it.finish()).unwrap_or_default();
-    let (before, began) = (Counters::take(&brokers, status(client_sets)?.usage), clock.now());
+    let (before, began) = (hosts.backlog_counters(status(client_sets)?.usage), clock.now());
     await_readers(job, client_sets, &mut seen, told)?;
     if job.scenario.has_backlog() && !seen.is_unchecked {
-        let after = Counters::take(&brokers, status(client_sets)?.usage);
+        let after = hosts.backlog_counters(status(client_sets)?.usage);
         seen.backlog = Some(BacklogRead { began, before, after });
     }
-    gather(job, client_sets, seen)
+    let seen = gather(job, client_sets, Measurement { hosts: hosts.finish(), ..seen })?;
+    let Some(loss) = loss() else { return Ok(seen) };
+    let cut_at = Some(seen.acks.last.max(job.scenario.warmup()));
+    Ok(Measurement { loss: Some(loss), cut_at, is_unchecked: true, backlog: None, ..seen })
 }
 
 /// Waits until the consumers have joined their groups. One that fails meanwhile ends the load.
@@ -321,7 +331,7 @@ fn gather(
 }
 
 /// Takes the sample of a time since the start, given what the clients have used.
-type Sampler<'s> = &'s dyn Fn(Duration, Usage) -> Sample;
+type Sampler<'s> = &'s mut dyn FnMut(Duration, Usage) -> Sample;
 
 /// The samples of a load, and when a signal stopped its producers.
 type Watched = (Vec<Sample>, Option<Duration>);
@@ -330,21 +340,16 @@ type Watched = (Vec<Sample>, Option<Duration>);
 fn watch_with_faults(
     job: &Job,
     client_sets: &mut [Box<dyn ClientSet>],
-    (clock, nodes, own): (Clock, &Nodes, &dyn Fn(Usage) -> Usage),
+    (clock, nodes, sample): (Clock, &dyn Nodes, Sampler<'_>),
     told: Told<'_>,
 ) -> Result<(Watched, FaultLog)> {
-    let sample = |at, client| {
-        let (usage, switches) = nodes.usage();
-        let host = Sample::take(at, &[], own(client));
-        Sample { broker: Some(usage), broker_switches: Some(switches), ..host }
-    };
     thread::scope(|scope| {
         // An early return drops the sender, which stops the injector.
         let (running, cancelled) = mpsc::sync_channel(0);
         let injector = Injector::new(nodes, job, clock, cancelled);
         let injector = scope.spawn(|| injector.run());
         let is_injecting = || !injector.is_finished();
-        let watched = watch(&job.scenario, client_sets, (clock, &sample), &is_injecting, told)?;
+        let watched = watch(&job.scenario, client_sets, (clock, sample), &is_injecting, told)?;
         drop(running);
         let panicked = |_| ClientError::invalid("the thread that injects faults has panicked");
         let mut log = injector.join().map_err(panicked)?;

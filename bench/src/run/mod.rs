@@ -6,6 +6,7 @@
 //! the result.
 
 mod backlog;
+mod campaign;
 mod client_set;
 mod clock_anchor;
 mod consumers;
@@ -14,14 +15,17 @@ mod faults;
 mod files;
 mod floor;
 mod groups;
+mod host_watch;
 mod idle;
 mod job;
 mod knee;
 mod layout;
 mod measurement;
 mod note;
+mod observer;
 mod producers;
 mod read_back;
+mod remote;
 pub mod self_test;
 mod stalls;
 mod summary;
@@ -36,9 +40,10 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+pub use campaign::Campaign;
 use client_set::{ClientSet, Local};
 pub use files::Recorded;
-pub(crate) use files::{Log, write_files};
+pub(crate) use files::{Log, file_name, write_files};
 pub use floor::FloorWriter;
 use idle::Disks;
 pub use knee::check_search;
@@ -49,15 +54,17 @@ use millrace_net::client::{
     error::{ClientError, Result},
     keep_on,
 };
+use remote::Remote;
 use sustain::Measured;
 pub use tune::plan_tuning;
-use worker::Remote;
-pub use worker::{serve, serve_secured};
+use worker::Request;
+pub use worker::{serve, serve_secured, serve_stdio};
 
 pub use crate::records::Samples;
 use crate::{
     accounting::host,
     calendar,
+    hosts::{Host, Hosts, Message},
     report::{FLOOR_NAME, units},
     result::{Lineup, Manifest, RunFigures, VERSION},
     scenario::{Driver, Mode, Workload},
@@ -121,6 +128,9 @@ pub struct Runner<'r> {
     samples: Samples,
     /// When a signal stopped a load, since the start of that load.
     cut_at: Option<Duration>,
+    campaign: Option<&'r mut Campaign>,
+    /// Whether the latest load ran to its end.
+    is_complete: bool,
 }
 
 impl<'r> Runner<'r> {
@@ -152,6 +162,8 @@ impl<'r> Runner<'r> {
             floor: None,
             samples: Samples::default(),
             cut_at: None,
+            campaign: None,
+            is_complete: false,
         })
     }
 
@@ -166,6 +178,35 @@ impl<'r> Runner<'r> {
     #[must_use]
     pub fn with_samples(self, samples: Samples) -> Self {
         Self { samples, ..self }
+    }
+
+    /// Runs the clients on the workers of `hosts`, if it has any.
+    #[must_use]
+    pub fn with_hosts(mut self, hosts: &Hosts) -> Self {
+        for host in hosts.workers() {
+            self.client_sets.retain(|it| it.host().is_some());
+            self.client_sets.push(Box::new(Remote::new(host.clone(), hosts.worker_servers())));
+        }
+        self
+    }
+
+    /// Saves each finished load in `campaign`, and skips the loads that it has already.
+    #[must_use]
+    pub fn with_campaign(self, campaign: &'r mut Campaign) -> Self {
+        Self { campaign: Some(campaign), ..self }
+    }
+
+    /// Whether the run went on to the end of its last load, so that nothing is left to resume.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        self.is_complete
+    }
+
+    /// Which worker or host was lost, if any. That stops a run as the progress callback does.
+    #[must_use]
+    pub fn loss(&self) -> Option<String> {
+        let brokers = self.targets.iter().flat_map(Target::hosts).cloned();
+        self.client_sets.iter().filter_map(|it| it.host()).chain(brokers).find_map(|it| it.loss())
     }
 
     /// The turns of one repetition: one for each target, then the floor's.
@@ -215,9 +256,10 @@ impl<'r> Runner<'r> {
     }
 
     fn note_cut(&self, found: &mut Recorded) {
+        let cause = self.loss().map_or_else(|| "a signal".to_owned(), |it| it + ", which");
         found.result.cut_short = Some(match self.cut_at {
-            Some(at) => format!("a signal stopped the last load after {} s", at.as_secs()),
-            None => "a signal stopped the run before its remaining loads".to_owned(),
+            Some(at) => format!("{cause} stopped the last load after {} s", at.as_secs()),
+            None => format!("{cause} stopped the run before its remaining loads"),
         });
     }
 
@@ -279,7 +321,10 @@ impl<'r> Runner<'r> {
         let mut loads = java.map(|point| (0, point)).chain(brokers);
         let length: Duration = loads.clone().map(|_| Duration::from_secs(PREHEAT_S)).sum();
         self.planned = self.planned.map(|planned| planned + length);
-        loads.try_for_each(|(at, point)| self.measure(&short(point), at).map(drop))
+        loads.try_for_each(|(at, point)| {
+            let scenario = self.sized(&short(point))?;
+            self.put_load(&scenario, at).map(drop)
+        })
     }
 
     /// Preheats the targets; returns a result with nothing but its manifest.
@@ -313,7 +358,7 @@ impl<'r> Runner<'r> {
 
     /// Keeps this thread, and so all clients, off the CPUs that the brokers have for themselves.
     fn place_clients(&self, facts: &mut BTreeMap<String, String>) -> Result<()> {
-        let Some(started) = self.targets.iter().find(|it| it.nodes().is_ok()) else {
+        let Some(started) = self.targets.iter().find(|it| it.local_nodes().is_some()) else {
             return Ok(());
         };
         let failed = |error| ClientError::from_io("setting the CPUs of the clients", &error);
@@ -342,10 +387,50 @@ impl<'r> Runner<'r> {
         Ok(Workload { record_size_bytes, ..scenario.clone() })
     }
 
+    /// One load that counts: from the campaign's files, or else measured and saved.
     fn measure(&mut self, scenario: &Workload, at: usize) -> Result<Measurement> {
-        let (target, scenario) = (&self.targets[at], &self.sized(scenario)?);
+        self.is_complete = false;
+        let scenario = &self.sized(scenario)?;
+        let (name, samples) = (&self.targets[at].name, self.samples.values(scenario, "")?);
+        let slot = self.campaign.as_mut().map(|it| it.next(name, scenario, samples));
+        if let Some(load) = slot.as_ref().and_then(|it| self.campaign.as_mut()?.restore(it)) {
+            self.planned = self.planned.map(|planned| planned.saturating_sub(scenario.end()));
+            self.is_complete = true;
+            return Ok(load);
+        }
+        let load = self.put_load(scenario, at);
+        let mut load = load.map_err(|it| if self.loss().is_some() { interrupted() } else { it })?;
+        load.broker.extend(host_watch::broker_facts(&load.hosts));
+        self.is_complete = load.cut_at.is_none();
+        // A load whose clients failed is repeated, because the same outage may have ended the run.
+        if let Some((campaign, slot)) = self.campaign.as_mut().zip(slot)
+            && load.is_whole()
+            && load.acks.first_error.is_none()
+        {
+            campaign.save(&slot, &mut load);
+        }
+        Ok(load)
+    }
+
+    /// Waits for the disks of this host, and of the others on which `target` was started.
+    fn await_idle_disks(
+        &self,
+        scenario: &Workload,
+        target: &Target,
+        go_on: &dyn Fn() -> bool,
+    ) -> Result<Option<bool>> {
+        let scenario = Box::new(scenario.with_security(&Default::default()));
+        let here = self.disks.wait(&scenario, go_on)?;
+        let request = Request::AwaitIdleDisks(self.disks.clone(), scenario);
+        let others = Host::call_all(target.hosts(), &Message::<_>::Load(request), go_on);
+        let others: Vec<Option<bool>> = others.into_iter().collect::<Result<_>>()?;
+        Ok(others.into_iter().flatten().chain(here).min())
+    }
+
+    fn put_load(&mut self, scenario: &Workload, at: usize) -> Result<Measurement> {
+        let target = &self.targets[at];
         let mut told = self.begin_turn(&target.name, scenario);
-        let disk_was_idle = self.disks.wait(scenario, &|| told(Duration::ZERO, 0))?;
+        let disk_was_idle = self.await_idle_disks(scenario, target, &|| told(Duration::ZERO, 0))?;
         let samples = self.samples.values(scenario, "")?;
         let load =
             measurement::measure(scenario, samples, target, &mut self.client_sets, &mut told)?;
@@ -394,6 +479,7 @@ impl<'r> Runner<'r> {
     fn end(&self, mut found: Recorded, scenario: &Workload) -> Recorded {
         found.result.manifest.load = self.label(&found, scenario);
         found.result.notices.extend_from_slice(self.samples.notices());
+        found.result.notices.extend(self.campaign.iter().flat_map(|it| it.notices()));
         found.result.manifest.clocks =
             self.client_sets.iter().filter_map(|client_set| client_set.clock()).collect();
         found.result.hide_secrets();

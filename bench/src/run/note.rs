@@ -87,7 +87,9 @@ fn broker(result: &TargetFigures, load: &Measurement) -> String {
     if result.throttling.is_some() {
         "the broker and its quota".to_owned()
     } else if busy >= NEARLY_ALL {
-        format!("CPU load (this host was {:.0} % busy)", busy * 100.0)
+        let are_remote = result.hosts.iter().any(|it| it.runs_brokers);
+        let hosts = if are_remote { "the brokers' hosts were" } else { "this host was" };
+        format!("CPU load ({hosts} {:.0} % busy)", busy * 100.0)
     } else if round_trip_us * 2.0 > mean_us(&result.stages.acknowledged_us) {
         format!("the network ({round_trip_us:.0} \u{b5}s round trip)")
     } else if load.topic.flush_messages == "1" {

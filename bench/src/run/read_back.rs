@@ -9,6 +9,7 @@ use millrace_net::client::{
     error::Result,
     security::ClientSecurity,
 };
+use serde::{Deserialize, Serialize};
 
 use super::job::Job;
 use crate::{result::StoredBatches, scenario::Workload, topic::Topic};
@@ -19,7 +20,7 @@ const PARTITIONS_TRIED: usize = 48;
 const BYTES: usize = 512 << 10;
 
 /// Totals over some stored batches.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct BatchSample {
     batches: u64,
     records: u64,
@@ -28,7 +29,7 @@ pub struct BatchSample {
     /// the sample is seen only in part.
     seen_records: u64,
     seen_bytes: u64,
-    codec: &'static str,
+    codec: String,
 }
 
 impl BatchSample {
@@ -56,7 +57,7 @@ impl BatchSample {
                         sample.batches += 1;
                         sample.records += u64::from(header.record_count.unsigned_abs());
                         sample.stored_bytes += header.size_bytes() as u64;
-                        sample.codec = header.codec().map_or("unknown", |it| it.name());
+                        sample.codec = header.codec().map_or("unknown", |it| it.name()).to_owned();
                     }
                     sample.seen_records += 1;
                     sample.seen_bytes += [record.key, record.value]
@@ -86,7 +87,7 @@ impl BatchSample {
             records: records / count as f64,
             bytes: stored / count as f64,
             stored_ratio: stored / (records * record_bytes),
-            codec: samples.clone().find(|it| it.seen_bytes > 0)?.codec.to_owned(),
+            codec: samples.clone().find(|it| it.seen_bytes > 0)?.codec.clone(),
         })
     }
 }

@@ -90,7 +90,7 @@ pub fn wall_time() -> Result<Vec<Check>> {
         Workload { rate: 2_000.0, warmup_s: 0, duration_s: 5, producer_property, ..small() };
     let options = SinkOptions { partitions: 1, keeps_records: false, before_answer };
     let seen = against(options, &scenario, None)?;
-    let (_, start) = seen.started.expect("it has run");
+    let start = seen.clock.expect("it has run").start();
     let answers = answers.lock().unwrap_or_else(PoisonError::into_inner);
     let due = |number: u32| start + Duration::from_secs_f64(f64::from(number) / scenario.rate);
     let truth = Truth::of((0..).zip(answers.iter()).map(|(number, at)| *at - due(number)));

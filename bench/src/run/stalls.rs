@@ -16,6 +16,7 @@ use std::{
 };
 
 use millrace_net::client::keep_on;
+use serde::{Deserialize, Serialize};
 
 use super::job::{Clock, wake_on_time};
 use crate::{
@@ -27,7 +28,7 @@ use crate::{
 const PERIOD: Duration = Duration::from_millis(1);
 
 /// Times in which nothing ran, and the delays that they would give to one record in each period.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Pauses {
     count: u64,
     total: Duration,
@@ -64,7 +65,7 @@ impl Pauses {
 }
 
 /// What a timer saw of one load.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Stalls {
     /// The longest stall that began in each second, including the warm-up.
     pub by_second: Vec<Duration>,
@@ -94,7 +95,7 @@ impl Stalls {
     }
 
     /// Of two timers that ran at once, the one that saw more stalls, with the seconds of both.
-    fn worse(self, other: Self) -> Self {
+    pub fn worse(self, other: Self) -> Self {
         let (mut worse, better) =
             if self.stalls.total > other.stalls.total { (self, other) } else { (other, self) };
         better.by_second.into_iter().enumerate().for_each(|(at, it)| worse.note_second(at, it));

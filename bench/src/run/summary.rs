@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use super::{
     consumers::{PartitionTotals, add_to_partition},
     driver::producer_settings,
-    faults,
+    faults, host_watch,
     measurement::Measurement,
     note::note,
     read_back::BatchSample,
@@ -92,14 +92,7 @@ pub fn target(name: &str, scenario: &Workload, loads: &[Measurement]) -> TargetF
 
 /// What was seen of the broker, the partitions and the host beside the records' latencies.
 fn observed(loads: &[Measurement], scenario: &Workload) -> TargetFigures {
-    let busy = |spent: &Spent| {
-        let cores: f64 = spent.core_loads.iter().sum();
-        let time = Duration::try_from_secs_f64(spent.time.as_secs_f64() * cores).ok();
-        Some(
-            time.filter(|_| !spent.core_loads.is_empty())?
-                .saturating_sub(spent.steal.unwrap_or_default()),
-        )
-    };
+    let busy = Spent::host_cpu;
     let host = Stalls::figures(loads.iter().map(|load| &load.stalls));
     TargetFigures {
         batches_per_request: requests(loads).batches_per_request(),
@@ -108,6 +101,7 @@ fn observed(loads: &[Measurement], scenario: &Workload) -> TargetFigures {
         topic: loads.first().map(|load| load.topic.facts.clone()).unwrap_or_default(),
         stored_batches: BatchSample::figures(loads.iter().map(|load| &load.batches)),
         host: host.map(|it| HostFigures { cpu_us_per_record: cpu_us(loads, scenario, busy), ..it }),
+        hosts: host_watch::figures(loads.iter().map(|load| &load.hosts[..])),
         partitions: partitions(loads),
         committed_offsets: loads
             .iter()

@@ -50,8 +50,8 @@ pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Workload) ->
 /// Why a load does not count, whether or not it kept its schedule.
 pub fn broken(load: &Measurement, fate: &DeliveryCheck) -> Option<String> {
     let (handed, acks) = (&load.handed, &load.acks);
-    if load.faults.failure.is_some() {
-        return load.faults.failure.clone();
+    if let Some(cause) = load.loss.as_ref().or(load.faults.failure.as_ref()) {
+        return Some(cause.clone());
     }
     if let Some(error) = &acks.first_error {
         return Some(format!("a producer stopped because records failed: {error}"));

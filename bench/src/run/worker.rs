@@ -1,15 +1,16 @@
-//! Both ends of the connection to a worker, which is a client set in another process.
+//! A worker: runs clients or brokers for a runner in another process, and observes its own host.
 //!
-//! Requests and responses are lines of JSON, after a handshake with a shared secret. Nothing is
-//! encrypted. The runner reads the worker's clock many times, and the fastest exchange bounds the
-//! offset to half its round trip (Cristian, 1989). A load ends when its runner disconnects, and a
-//! failed worker ends the run.
-//!
-//! Of the security settings, only the protocol is sent. A worker has credentials of its own.
+//! It serves either its standard input and output, or sockets after a handshake with a shared
+//! secret. Sockets are not encrypted, and cannot store files or start brokers. A load ends when its
+//! runner disconnects or falls silent. A worker has credentials of its own.
 
 use std::{
+    fs::{self, File},
     io::{self, BufRead, BufReader, Read, Write},
     net::{Shutdown, TcpListener, TcpStream},
+    os::unix::fs::OpenOptionsExt,
+    path::{Component, Path},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -21,35 +22,85 @@ use millrace_net::client::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
-    client_set::{ClientResults, ClientSet, Local, Status},
+    client_set::{ClientSet, Local, Status},
     clock_anchor::ClockAnchor,
-    job::{Job, SetPosition},
+    idle::Disks,
+    job::{Clock, Job, SetPosition},
+    observer::{BrokerPlace, Found, Observer},
 };
-use crate::{latency::microseconds, result::WorkerClock};
+use crate::{
+    accounting::process::Usage,
+    hosts::{
+        Host, Message, VERSION,
+        pipe::{POLL_INTERVAL, Pipe, WORKER_SILENCE_MAX},
+    },
+    scenario::Workload,
+    target::{HostedNodes, NodeRequest},
+};
 
-/// Both ends are to be the same program: what travels are its own structures.
-const VERSION: &str = env!("CARGO_PKG_VERSION");
-
-/// Longest line of a stranger, and of who has said the secret, in bytes.
+/// The limits on a line of the handshake.
 const GREETING_BYTES: u64 = 4 << 10;
-const LINE_BYTES: u64 = 4 << 30;
+const GREETING_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The request timeout, and the timeout of requests that may have to build a driver.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-const BUILD_TIMEOUT: Duration = Duration::from_secs(1_800);
-
-/// Readings of a worker's clock, before a load and after it.
-const READINGS: usize = 32;
+/// How long a worker without a runner may take to stop its nodes. Their watchdogs do the rest.
+const EXIT_LIMIT: Duration = Duration::from_secs(3);
 
 #[derive(Serialize, Deserialize)]
-enum Request {
+pub(super) enum Request {
     Time,
     Prepare(Box<Job>, SetPosition),
-    Start { at_ns: i64 },
+    Start {
+        at_ns: i64,
+    },
     Read,
     Stop,
     Status,
+    Checkpoint,
     Finish,
+    AwaitIdleDisks(Disks, Box<Workload>),
+    /// The response has the host's facts, and the brokers that run elsewhere.
+    Observe(Vec<BrokerPlace>),
+    StartTimers {
+        delay: Duration,
+        warmup: Duration,
+    },
+    Sample(Duration),
+    BacklogCounters(Usage),
+    StopTimers,
+}
+
+impl Request {
+    pub fn send_to<T: DeserializeOwned>(self, host: &Host) -> Result<T> {
+        host.call(&Message::<_>::Load(self), &|| true)
+    }
+
+    /// Returns `None` for a host that fails.
+    pub fn send_to_all<T: DeserializeOwned>(self, hosts: &[Arc<Host>]) -> Vec<Option<T>> {
+        let responses = Host::call_all(hosts, &Message::<_>::Load(self), &|| true);
+        responses.into_iter().map(Result::ok).collect()
+    }
+}
+
+/// Works for the runner on standard input and output, with files in the current directory. Returns
+/// when the runner is gone, even during a request. The process must then exit.
+///
+/// # Errors
+/// If a thread cannot be started.
+pub fn serve_stdio(security: SecuritySettings) -> io::Result<()> {
+    let (input, output) = (Box::new(io::stdin()), Box::new(io::stdout()));
+    let pipe = Pipe::new(input, output, Arc::default(), WORKER_SILENCE_MAX)?;
+    let deadline = pipe.deadline();
+    let session = thread::Builder::new().spawn(move || {
+        Session { is_trusted: true, ..Session::new(&security, ClockAnchor::wall()) }.serve(&pipe)
+    })?;
+    let mut alive_at = Instant::now();
+    while !session.is_finished() && alive_at.elapsed() < EXIT_LIMIT {
+        thread::sleep(POLL_INTERVAL);
+        if !deadline.has_passed() {
+            alive_at = Instant::now();
+        }
+    }
+    Ok(())
 }
 
 /// Works for each runner that comes to `listener` with `secret`, until the process ends.
@@ -76,8 +127,8 @@ fn work_for(
     security: &SecuritySettings,
     anchor: ClockAnchor,
 ) -> io::Result<()> {
-    let mut line = Line::new(socket)?;
-    let (version, said): (String, String) = line.receive(GREETING_BYTES, REQUEST_TIMEOUT)?;
+    let mut line = Greeting::new(socket)?;
+    let (version, said): (String, String) = line.receive()?;
     if said != secret {
         return line.send(&Err::<(), _>(
             "the secret does not match; use the same --secret-file on both sides",
@@ -88,23 +139,95 @@ fn work_for(
             "the worker runs millrace {VERSION}; use the same version on both sides"
         )));
     }
-    line.answer(Ok(()))?;
-    let mut client_set = Local::default();
-    loop {
-        match line.receive(LINE_BYTES, BUILD_TIMEOUT)? {
-            Request::Time => line.answer(Ok(anchor.ns_at(Instant::now()))),
+    line.send(&Ok::<_, ()>(()))?;
+    Session::new(security, anchor).serve(&line.into_pipe(WORKER_SILENCE_MAX)?)
+}
+
+/// What a worker keeps for one runner.
+struct Session<'s> {
+    security: &'s SecuritySettings,
+    anchor: ClockAnchor,
+    /// Whether the runner has started this process.
+    is_trusted: bool,
+    nodes: HostedNodes,
+    clients: Local,
+    observer: Observer,
+}
+
+impl<'s> Session<'s> {
+    fn new(security: &'s SecuritySettings, anchor: ClockAnchor) -> Self {
+        let (nodes, clients, observer) = Default::default();
+        Self { security, anchor, is_trusted: false, nodes, clients, observer }
+    }
+
+    fn serve(mut self, pipe: &Pipe) -> io::Result<()> {
+        let failed = |error: io::Error| ClientError::invalid(error.to_string());
+        loop {
+            let message: Message<Request, NodeRequest> =
+                serde_json::from_slice(&pipe.receive(&|| true)?)?;
+            pipe.send(match message {
+                Message::Version => response(Ok(VERSION)),
+                Message::Load(request) => self.handle(request),
+                _ if !self.is_trusted => return Err(io::ErrorKind::PermissionDenied.into()),
+                Message::Put(to) => response(store(&to, &pipe.receive(&|| true)?).map_err(failed)),
+                Message::Node(request) => response(self.nodes.serve(request).map_err(failed)),
+            }?);
+        }
+    }
+
+    fn handle(&mut self, request: Request) -> serde_json::Result<Vec<u8>> {
+        match request {
+            Request::Time => response(Ok(self.anchor.ns_at(Instant::now()))),
             Request::Prepare(mut job, place) => {
                 let checked =
-                    add_credentials(&mut job, security).and_then(|()| job.scenario.validate());
-                line.answer(checked.and_then(|()| client_set.prepare(&job, place)))
+                    add_credentials(&mut job, self.security).and_then(|()| job.scenario.validate());
+                response(checked.and_then(|()| self.clients.prepare(&job, place)))
             }
-            Request::Start { at_ns } => line.answer(client_set.start(anchor.instant(at_ns))),
-            Request::Read => line.answer(client_set.read()),
-            Request::Stop => line.answer(client_set.stop()),
-            Request::Status => line.answer(client_set.status()),
-            Request::Finish => line.answer(client_set.finish()),
-        }?;
+            Request::Start { at_ns } => response(self.clients.start(self.anchor.instant(at_ns))),
+            Request::Read => response(self.clients.read()),
+            Request::Stop => response(self.clients.stop()),
+            Request::Status => response(self.status()),
+            Request::Checkpoint => response(self.clients.checkpoint()),
+            Request::Finish => response(self.clients.finish()),
+            Request::AwaitIdleDisks(disks, scenario) => {
+                let disks = disks.with_directories(self.nodes.log_directories());
+                response(disks.wait(&scenario, &|| true))
+            }
+            Request::Observe(mut brokers) => {
+                let found = Found::among(&mut brokers);
+                self.observer = Observer::new(&found.pids, self.nodes.among(&found.pids));
+                response(Ok((found.facts(), brokers)))
+            }
+            Request::StartTimers { delay, warmup } => {
+                self.observer.start_timers(Clock::new(Instant::now() + delay), warmup, &[]);
+                response(Ok(()))
+            }
+            Request::Sample(at) => {
+                let clients = self.status().ok().map(|it| it.usage);
+                response(Ok(self.observer.sample(at, clients)))
+            }
+            Request::BacklogCounters(all) => response(Ok(self.observer.backlog_counters(all))),
+            Request::StopTimers => response(Ok(self.observer.stop_timers())),
+        }
     }
+
+    fn status(&mut self) -> Result<Status> {
+        let status = self.clients.status()?;
+        Ok(Status { usage: self.observer.without_timers(status.usage), ..status })
+    }
+}
+
+fn response(result: Result<impl Serialize>) -> serde_json::Result<Vec<u8>> {
+    serde_json::to_vec(&result.map_err(|error| error.to_string()))
+}
+
+/// Creates a file below the current directory.
+fn store(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    if !path.components().all(|it| matches!(it, Component::Normal(_))) {
+        return Err(io::ErrorKind::InvalidFilename.into());
+    }
+    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+    File::options().write(true).create_new(true).mode(0o700).open(path)?.write_all(bytes)
 }
 
 /// The security protocol of a job that has TLS or SASL.
@@ -113,7 +236,7 @@ fn protocol_of(job: &Job) -> Option<String> {
     both.iter().find(|it| it.is_secured())?.get(PROTOCOL).map(str::to_owned)
 }
 
-fn without_credentials(job: &Job) -> Job {
+pub(super) fn without_credentials(job: &Job) -> Job {
     let mut settings = SecuritySettings::default();
     if let Some(protocol) = protocol_of(job) {
         settings.set_if_known(PROTOCOL, &protocol);
@@ -133,119 +256,49 @@ fn add_credentials(job: &mut Job, own: &SecuritySettings) -> Result<()> {
     Ok(())
 }
 
-struct Line(BufReader<TcpStream>);
+/// The handshake on a socket, in lines of JSON that every version understands.
+pub(super) struct Greeting(BufReader<TcpStream>);
 
-impl Line {
-    fn new(socket: TcpStream) -> io::Result<Self> {
+impl Greeting {
+    pub fn new(socket: TcpStream) -> io::Result<Self> {
         socket.set_nodelay(true)?;
-        socket.set_write_timeout(Some(REQUEST_TIMEOUT))?;
+        socket.set_read_timeout(Some(GREETING_TIMEOUT))?;
+        socket.set_write_timeout(Some(GREETING_TIMEOUT))?;
         Ok(Self(BufReader::new(socket)))
     }
 
-    fn send(&mut self, message: &impl Serialize) -> io::Result<()> {
+    pub fn send(&mut self, message: &impl Serialize) -> io::Result<()> {
         self.0.get_mut().write_all((serde_json::to_string(message)? + "\n").as_bytes())
     }
 
-    fn answer(&mut self, result: Result<impl Serialize>) -> io::Result<()> {
-        self.send(&result.map_err(|error| error.to_string()))
-    }
-
-    fn receive<T: DeserializeOwned>(&mut self, cap_bytes: u64, timeout: Duration) -> io::Result<T> {
-        self.0.get_ref().set_read_timeout(Some(timeout))?;
+    pub fn receive<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         let mut bytes = Vec::new();
-        self.0.by_ref().take(cap_bytes).read_until(b'\n', &mut bytes)?;
+        self.0.by_ref().take(GREETING_BYTES).read_until(b'\n', &mut bytes)?;
         Ok(serde_json::from_slice(&bytes)?)
     }
-}
 
-/// A worker, as its runner sees it.
-pub(super) struct Remote {
-    line: Line,
-    /// Its clock as read before the load, and how far that reading may be off.
-    reading: (ClockAnchor, Duration),
-    clock: WorkerClock,
-}
-
-impl Remote {
-    /// Greets the worker at `address`; fails when there is none, or it refuses.
-    pub fn connect(address: &str, secret: &str) -> Result<Self> {
-        let line = TcpStream::connect(address).and_then(Line::new).map_err(|error| {
-            ClientError::invalid(format!(
-                "cannot connect to worker {address}: {error}; start `millrace bench worker` there"
-            ))
-        })?;
-        let clock = WorkerClock { worker: address.to_owned(), ..WorkerClock::default() };
-        let mut remote = Self { line, reading: (ClockAnchor::wall(), Duration::ZERO), clock };
-        remote.call::<()>(&(VERSION, secret), REQUEST_TIMEOUT)?;
-        Ok(remote)
-    }
-
-    fn call<T: DeserializeOwned>(
-        &mut self,
-        request: &impl Serialize,
-        timeout: Duration,
-    ) -> Result<T> {
-        let name = || format!("worker {}", self.clock.worker);
-        let answer = self.line.send(request).and_then(|()| self.line.receive(LINE_BYTES, timeout));
-        if answer.is_err() {
-            // A late answer would be taken for the next, and each further order would wait again.
-            let _down_already = self.line.0.get_ref().shutdown(Shutdown::Both);
-        }
-        let answer: std::result::Result<T, String> =
-            answer.map_err(|error| ClientError::from_io(&name(), &error))?;
-        answer.map_err(|reason| ClientError::invalid(reason).during(&name()))
-    }
-
-    fn read_clock(&mut self) -> Result<(ClockAnchor, Duration)> {
-        let mut best = (self.reading.0, Duration::MAX);
-        for _ in 0..READINGS {
-            let asked = Instant::now();
-            let ns = self.call(&Request::Time, REQUEST_TIMEOUT)?;
-            let error = asked.elapsed() / 2;
-            if error < best.1 {
-                best = (ClockAnchor { at: asked + error, ns }, error);
-            }
-        }
-        Ok(best)
+    pub fn into_pipe(self, silence_max: Duration) -> io::Result<Pipe> {
+        let output = Output(self.0.get_ref().try_clone()?);
+        Pipe::new(Box::new(self.0), Box::new(output), Arc::default(), silence_max)
     }
 }
 
-impl ClientSet for Remote {
-    fn prepare(&mut self, job: &Job, place: SetPosition) -> Result<Option<String>> {
-        let client =
-            self.call(&Request::Prepare(Box::new(without_credentials(job)), place), BUILD_TIMEOUT)?;
-        self.reading = self.read_clock()?;
-        Ok(client)
+/// Closes the connection when it is dropped, although the reader still has the socket.
+struct Output(TcpStream);
+
+impl Write for Output {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write(bytes)
     }
 
-    fn start(&mut self, at: Instant) -> Result<()> {
-        self.call(&Request::Start { at_ns: self.reading.0.ns_at(at) }, REQUEST_TIMEOUT)
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
+}
 
-    fn read(&mut self) -> Result<()> {
-        self.call(&Request::Read, REQUEST_TIMEOUT)
-    }
-
-    fn stop(&mut self) -> Result<()> {
-        self.call(&Request::Stop, REQUEST_TIMEOUT)
-    }
-
-    fn status(&mut self) -> Result<Status> {
-        self.call(&Request::Status, REQUEST_TIMEOUT)
-    }
-
-    fn finish(&mut self) -> Result<ClientResults> {
-        let results = self.call(&Request::Finish, BUILD_TIMEOUT)?;
-        let ((before, error), (after, later_error)) = (self.reading, self.read_clock()?);
-        let drift = Duration::from_nanos(after.ns.abs_diff(before.ns_at(after.at)));
-        self.clock.offset_us =
-            after.ns.saturating_sub(ClockAnchor::wall().ns_at(after.at)) as f64 / 1e3;
-        self.clock.error_us = self.clock.error_us.max(microseconds(error.max(later_error + drift)));
-        Ok(results)
-    }
-
-    fn clock(&self) -> Option<WorkerClock> {
-        Some(self.clock.clone())
+impl Drop for Output {
+    fn drop(&mut self) {
+        let _closed_already = self.0.shutdown(Shutdown::Both);
     }
 }
 
@@ -254,7 +307,7 @@ mod tests {
     use millrace_net::sink::{self, SinkOptions};
 
     use super::*;
-    use crate::{run::measurement::load, scenario::Workload};
+    use crate::run::{measurement::load, remote::Remote};
 
     const HOUR_NS: i64 = 3_600_000_000_000;
 

@@ -1,21 +1,42 @@
-//! Three nodes of Millrace or Apache Kafka on loopback, each a broker and a KRaft controller.
+//! The nodes of a cluster of Millrace or Apache Kafka, each a broker and a KRaft controller.
 //!
 //! Both products get the same settings, so that an acknowledgement means the same in both.
 
 use std::{fs, io, path::Path, process::Command};
 
-use super::{BrokerLauncher, Settings, free_port, kafka, millrace_flags};
+use serde::{Deserialize, Serialize};
+
+use super::{BrokerLauncher, LOOPBACK, Settings, free_port, kafka, millrace_flags};
 
 pub(super) const NODES: usize = 3;
 
 /// The product that a cluster runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Product {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Product {
     Millrace,
     Kafka,
 }
 
-/// The command and the client port of each node. Each has a folder of its own in `folder`.
+/// Where a node listens.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Endpoint {
+    pub host: String,
+    pub controller_port: u16,
+}
+
+impl Endpoint {
+    /// The ports after it are left to per-core listeners.
+    pub fn client_port(&self) -> u16 {
+        self.controller_port.saturating_add(1)
+    }
+
+    pub fn address(&self, port: u16) -> String {
+        let host = &self.host;
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+}
+
+/// The command and the client port of each local node. Each has its own folder in `folder`.
 pub(super) fn nodes(
     launcher: &BrokerLauncher,
     product: Product,
@@ -24,43 +45,60 @@ pub(super) fn nodes(
 ) -> io::Result<Vec<(Command, u16)>> {
     let mut ports = Vec::new();
     while ports.len() < NODES {
-        ports.push(free_port(&ports)?);
+        ports.push(free_port(LOOPBACK, &ports)?);
     }
-    let node = |(id, controller_port): (usize, &u16)| {
-        let (folder, port) = (folder.join(format!("node-{id}")), controller_port + 1);
+    let endpoint = |controller_port| Endpoint { host: LOOPBACK.to_owned(), controller_port };
+    let all: Vec<_> = ports.into_iter().map(endpoint).collect();
+    let one = |index: usize| {
+        let folder = folder.join(format!("node-{}", index + 1));
         fs::create_dir_all(&folder)?;
-        let own = properties(id, &ports, &folder);
-        if product == Product::Kafka {
-            let own = own.iter().map(|(name, value)| (*name, value.as_str()));
-            let all: Vec<_> = own.chain(given.iter().copied()).collect();
-            return Ok((kafka(port, &folder, &all)?, port));
-        }
-        let lines = own.iter().map(|(name, value)| format!("{name}={value}\n"));
-        let mut command = Command::new(&launcher.millrace);
-        command.arg("serve").args(millrace_flags(&folder, lines.collect(), given)?);
-        Ok((command, port))
+        let command = node((product, &launcher.millrace), (index, &all), &folder, given)?;
+        Ok((command, all[index].client_port()))
     };
-    (1..).zip(&ports).map(node).collect()
+    (0..NODES).map(one).collect()
 }
 
-/// The settings of node `id`, from 1. Its clients use the port after its controller port, which
-/// leaves the following ports to per-core listeners.
-fn properties(id: usize, controller_ports: &[u16], folder: &Path) -> Vec<(&'static str, String)> {
-    let voters = (1..).zip(controller_ports).map(|(id, port)| format!("{id}@127.0.0.1:{port}"));
-    let controller = controller_ports[id - 1];
-    let clients = format!("PLAINTEXT://127.0.0.1:{}", controller + 1);
+/// The command of the node at `index` among `all`, whose files it writes to `folder`.
+pub(super) fn node(
+    (product, millrace): (Product, &Path),
+    (index, all): (usize, &[Endpoint]),
+    folder: &Path,
+    given: Settings<'_>,
+) -> io::Result<Command> {
+    let own = properties(index + 1, all, folder);
+    if product == Product::Kafka {
+        let own = own.iter().map(|(name, value)| (*name, value.as_str()));
+        let settings: Vec<_> = own.chain(given.iter().copied()).collect();
+        return kafka(all[index].client_port(), folder, &settings);
+    }
+    // Without the settings of a quorum, it is the same single node as on this host.
+    let single = format!("listeners=PLAINTEXT://{}\n", all[0].address(all[0].client_port()));
+    let lines = own.iter().filter(|it| all.len() > 1 || it.0 == "log.dirs");
+    let lines = lines.map(|(name, value)| format!("{name}={value}\n"));
+    let text = lines.chain((all.len() == 1).then_some(single)).collect();
+    let mut command = Command::new(millrace);
+    command.arg("serve").args(millrace_flags(folder, text, given)?);
+    Ok(command)
+}
+
+/// The settings of node `id`, from 1.
+fn properties(id: usize, all: &[Endpoint], folder: &Path) -> Vec<(&'static str, String)> {
+    let voters = (1..).zip(all).map(|(id, it)| format!("{id}@{}", it.address(it.controller_port)));
+    let (own, in_sync) = (&all[id - 1], all.len().min(2));
+    let controller = own.address(own.controller_port);
+    let clients = format!("PLAINTEXT://{}", own.address(own.client_port()));
     vec![
         ("process.roles", "broker,controller".to_owned()),
         ("node.id", id.to_string()),
         ("controller.quorum.voters", voters.collect::<Vec<_>>().join(",")),
         ("controller.listener.names", "CONTROLLER".to_owned()),
-        ("listeners", format!("{clients},CONTROLLER://127.0.0.1:{controller}")),
+        ("listeners", format!("{clients},CONTROLLER://{controller}")),
         ("advertised.listeners", clients),
         ("log.dirs", folder.join("data").display().to_string()),
-        ("default.replication.factor", NODES.to_string()),
-        ("offsets.topic.replication.factor", NODES.to_string()),
-        ("share.coordinator.state.topic.replication.factor", NODES.to_string()),
-        ("share.coordinator.state.topic.min.isr", "2".to_owned()),
-        ("min.insync.replicas", "2".to_owned()),
+        ("default.replication.factor", all.len().to_string()),
+        ("offsets.topic.replication.factor", all.len().to_string()),
+        ("share.coordinator.state.topic.replication.factor", all.len().to_string()),
+        ("share.coordinator.state.topic.min.isr", in_sync.to_string()),
+        ("min.insync.replicas", in_sync.to_string()),
     ]
 }

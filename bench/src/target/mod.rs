@@ -7,13 +7,15 @@ mod cluster;
 mod cpus;
 mod for_faults;
 mod nodes;
+mod remote;
 
 use std::{
     fs, io,
-    net::{Ipv4Addr, TcpListener},
+    net::TcpListener,
     ops::Range,
     path::{Path, PathBuf},
     process::Command,
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -29,11 +31,14 @@ use millrace_net::client::{
     error::{ClientError, Result},
     security::ClientSecurity,
 };
-pub(crate) use nodes::Nodes;
+pub(crate) use nodes::{LocalNodes, Nodes};
+use remote::RemoteNodes;
+pub(crate) use remote::{HostedNodes, NodeRequest};
 
 use crate::{
     accounting::{local_port, process_behind, prometheus::Endpoint},
     broker,
+    hosts::{GoOn, Host, Hosts},
     kafka::{self, Installation, Node},
     payload::new_run,
     result::Lineup,
@@ -43,6 +48,8 @@ use crate::{
 
 /// Whom a run measures that is told of nobody.
 const DEFAULT_SERVERS: &str = "localhost:9092";
+
+const LOOPBACK: &str = "127.0.0.1";
 
 /// How long a broker may take until it answers: a JVM on a busy machine.
 const START_LIMIT: Duration = Duration::from_secs(90);
@@ -73,7 +80,12 @@ pub struct Target {
     pub prometheus: Option<Endpoint>,
     /// Length of the load that it wants before any that counts, in seconds.
     pub preheat_s: u64,
-    started: Option<Nodes>,
+    /// The process that listens at its first address, unless the user has chosen one.
+    detected_pid: Option<u32>,
+    started: Option<Arc<LocalNodes>>,
+    started_remotely: Option<RemoteNodes>,
+    /// The other hosts on which its brokers run.
+    hosts: Vec<Arc<Host>>,
     /// The CPUs that its processes are kept on; none if they share all with the clients.
     pub(crate) cpus: Vec<usize>,
 }
@@ -87,15 +99,14 @@ pub struct BrokerLauncher {
     pub folder: PathBuf,
 }
 
-/// Tells whether a startup should go on.
-type GoOn<'g> = &'g dyn Fn() -> bool;
-
 /// How brokers are started.
 #[derive(Clone, Copy)]
 struct Startup<'s> {
     go_on: GoOn<'s>,
     /// The CPUs of the brokers, or none for all.
     cpus: &'s [usize],
+    /// Their hosts with the addresses to listen on, or none for this host.
+    hosts: &'s [(Arc<Host>, String)],
 }
 
 /// The product and the number of nodes that a target of this kind starts; `None` for an address.
@@ -121,7 +132,10 @@ impl Target {
             broker_pid,
             prometheus: None,
             preheat_s: 0,
+            detected_pid: broker_pid,
             started: None,
+            started_remotely: None,
+            hosts: Vec::new(),
             cpus: Vec::new(),
         }
     }
@@ -144,7 +158,7 @@ impl Target {
         launcher: &BrokerLauncher,
         go_on: &dyn Fn() -> bool,
     ) -> Result<Vec<Self>> {
-        Self::open_all(lineup, launcher, Startup { go_on, cpus: &[] })
+        Self::open_all(lineup, launcher, Startup { go_on, cpus: &[], hosts: &[] })
     }
 
     /// As [`Target::all_while`], but the brokers get half of the CPUs if that is enough for them. A
@@ -157,7 +171,24 @@ impl Target {
         launcher: &BrokerLauncher,
         go_on: &dyn Fn() -> bool,
     ) -> Result<Vec<Self>> {
-        Self::open_all(lineup, launcher, Startup { go_on, cpus: &cpus::for_brokers(lineup) })
+        Self::open_all(
+            lineup,
+            launcher,
+            Startup { go_on, cpus: &cpus::for_brokers(lineup), hosts: &[] },
+        )
+    }
+
+    /// As [`Target::all_while`], but with the brokers on `hosts`. These end with `hosts`.
+    ///
+    /// # Errors
+    /// As [`Target::all`].
+    pub fn all_on_hosts(
+        lineup: &Lineup,
+        launcher: &BrokerLauncher,
+        hosts: &Hosts,
+        go_on: &dyn Fn() -> bool,
+    ) -> Result<Vec<Self>> {
+        Self::open_all(lineup, launcher, Startup { go_on, cpus: &[], hosts: hosts.brokers() })
     }
 
     fn open_all(
@@ -175,6 +206,8 @@ impl Target {
         let names: Vec<String> = targets.iter().map(|target| target.name.clone()).collect();
         for (at, target) in targets.iter_mut().enumerate() {
             target.preheat_s = lineup.preheat_s.unwrap_or(target.preheat_s);
+            let count = target.nodes().map_or(usize::MAX, Nodes::count);
+            target.hosts = startup.hosts.iter().take(count).map(|it| it.0.clone()).collect();
             if names[..at].contains(&target.name) {
                 target.name += &format!(" ({})", at + 1);
             }
@@ -193,6 +226,9 @@ impl Target {
             check_names(&settings)?;
         }
         let target = match nodes {
+            _ if !startup.hosts.is_empty() => {
+                launcher.start_remotely(&name, startup, (product, nodes), &settings)
+            }
             1 => launcher.start_one(&name, startup, |port, folder| match product {
                 Product::Millrace => millrace(launcher, port, folder, &settings),
                 Product::Kafka => kafka(port, folder, &settings),
@@ -204,15 +240,48 @@ impl Target {
         Ok(Self { preheat_s, ..target? })
     }
 
-    /// The processes whose CPU time and memory are added up: all nodes that were started here, or
-    /// else [`Target::broker_pid`].
-    pub(crate) fn broker_pids(&self) -> Vec<u32> {
-        self.started.as_ref().map_or_else(|| self.broker_pid.into_iter().collect(), Nodes::pids)
+    /// Counts the CPU time and memory of this process and its children, in place of all nodes'.
+    pub fn choose_process(&mut self, pid: u32) {
+        (self.broker_pid, self.detected_pid) = (Some(pid), None);
     }
 
-    /// The nodes that were started here, for faults. Fails for a target that is an address.
-    pub(crate) fn nodes(&self) -> Result<&Nodes> {
-        self.started.as_ref().ok_or_else(|| for_faults::not_started(&self.name))
+    /// The nodes that were started on this host, or else [`Target::broker_pid`].
+    pub(crate) fn broker_pids(&self) -> Vec<u32> {
+        self.started.as_ref().map_or_else(|| self.broker_pid.into_iter().collect(), |it| it.pids())
+    }
+
+    /// The processes to count, or `None` if they must be found by the brokers' addresses.
+    pub(crate) fn chosen_pids(&self) -> Option<Vec<u32>> {
+        (self.started.is_some() || self.broker_pid != self.detected_pid).then(|| self.broker_pids())
+    }
+
+    /// The nodes that the benchmark started, for faults. Fails for a target that is an address.
+    pub(crate) fn nodes(&self) -> Result<&dyn Nodes> {
+        match (&self.started, &self.started_remotely) {
+            (Some(nodes), _) => Ok(&**nodes),
+            (_, Some(nodes)) => Ok(nodes),
+            _ => Err(for_faults::not_started(&self.name)),
+        }
+    }
+
+    pub(crate) fn local_nodes(&self) -> Option<Arc<LocalNodes>> {
+        self.started.clone()
+    }
+
+    pub(crate) fn hosts(&self) -> &[Arc<Host>] {
+        &self.hosts
+    }
+
+    /// Writes the logs of the nodes that were started on other hosts to the directory `out`.
+    ///
+    /// # Errors
+    /// If a file cannot be written.
+    pub fn save_logs(&self, out: &Path) -> io::Result<()> {
+        let Some(nodes) = &self.started_remotely else { return Ok(()) };
+        self.hosts.iter().enumerate().try_for_each(|(index, host)| {
+            let name = crate::run::file_name(&format!("{}-{}", self.name, host.name()));
+            fs::write(out.join(name + ".log"), nodes.log(index))
+        })
     }
 
     /// A null sink in a process of its own.
@@ -220,7 +289,7 @@ impl Target {
     /// # Errors
     /// When it does not start.
     pub fn sink(launcher: &BrokerLauncher) -> Result<Self> {
-        launcher.start_one("sink", Startup { go_on: &|| true, cpus: &[] }, |port, _| {
+        launcher.start_one("sink", Startup { go_on: &|| true, cpus: &[], hosts: &[] }, |port, _| {
             let mut command = Command::new(&launcher.millrace);
             command.args(["bench", "sink", &format!("--port={port}")]);
             Ok(command)
@@ -326,6 +395,22 @@ fn kafka(port: u16, folder: &Path, settings: Settings<'_>) -> io::Result<Command
 }
 
 impl BrokerLauncher {
+    fn start_remotely(
+        &self,
+        name: &str,
+        Startup { go_on, hosts, .. }: Startup<'_>,
+        (product, count): (Product, usize),
+        settings: Settings<'_>,
+    ) -> Result<Target> {
+        let start = || {
+            let hosts = hosts.get(..count).ok_or_else(|| io::Error::other("too few hosts"))?;
+            let nodes = RemoteNodes::start(hosts, (product, &self.millrace), settings, go_on)?;
+            let at = Target::at(&wait_for_all(&nodes, go_on)?);
+            Ok(Target { name: name.to_owned(), started_remotely: Some(nodes), ..at })
+        };
+        start().map_err(|it: io::Error| ClientError::invalid(format!("cannot start {name}: {it}")))
+    }
+
     fn start_one(
         &self,
         name: &str,
@@ -333,7 +418,7 @@ impl BrokerLauncher {
         command: impl FnOnce(u16, &Path) -> io::Result<Command>,
     ) -> Result<Target> {
         self.start(name, startup, |folder| {
-            let port = free_port(&[])?;
+            let port = free_port(LOOPBACK, &[])?;
             Ok(vec![(command(port, folder)?, port)])
         })
     }
@@ -347,16 +432,15 @@ impl BrokerLauncher {
     ) -> Result<Target> {
         let start = || {
             let folder = std::path::absolute(self.folder.join(format!("{:08x}", new_run())))?;
-            let mut started = Nodes::new(folder)?;
-            let (nodes, Startup { go_on, cpus }) = (nodes(started.folder())?, startup);
+            let mut started = LocalNodes::new(folder)?;
+            let (nodes, Startup { go_on, cpus, .. }) = (nodes(started.folder())?, startup);
             let each = cpus.len() / nodes.len();
             for (at, (command, port)) in nodes.into_iter().enumerate() {
                 started.spawn(command, port, &cpus[at * each..][..each])?;
             }
-            let addresses: Vec<_> = (0..started.count()).map(|it| started.address(it)).collect();
-            addresses.iter().try_for_each(|address| wait_for(&started, address, go_on))?;
-            let at = Target::at(&addresses.join(","));
-            Ok(Target { name: name.to_owned(), started: Some(started), cpus: cpus.to_vec(), ..at })
+            let at = Target::at(&wait_for_all(&started, go_on)?);
+            let started = Some(Arc::new(started));
+            Ok(Target { name: name.to_owned(), started, cpus: cpus.to_vec(), ..at })
         };
         start().map_err(|error: io::Error| {
             ClientError::invalid(format!("cannot start {name}: {error}"))
@@ -365,18 +449,26 @@ impl BrokerLauncher {
 }
 
 /// One with free ones behind it, for a broker with a port for each core. It is none of `taken`.
-fn free_port(taken: &[u16]) -> io::Result<u16> {
-    let is_free =
-        |port| !taken.contains(&port) && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+fn free_port(address: &str, taken: &[u16]) -> io::Result<u16> {
+    let own = TcpListener::bind((address, 0)).and_then(|it| it.local_addr());
+    let own = own.map_err(|it| io::Error::other(format!("cannot listen on {address}: {it}")))?;
+    let is_free = |port| !taken.contains(&port) && TcpListener::bind((own.ip(), port)).is_ok();
     let firsts = PORTS.step_by(PORTS_IN_A_ROW.into());
     let mut firsts =
         firsts.clone().cycle().skip(new_run() as usize % firsts.len()).take(firsts.len());
     let found = firsts.find(|first| (*first..first + PORTS_IN_A_ROW).all(is_free));
-    found.ok_or_else(|| io::Error::other("no free port on the loopback interface"))
+    found.ok_or_else(|| io::Error::other(format!("no free port on {address}")))
+}
+
+/// Returns the addresses of `nodes` once they are a cluster.
+fn wait_for_all(nodes: &dyn Nodes, go_on: GoOn<'_>) -> io::Result<String> {
+    let addresses: Vec<_> = (0..nodes.count()).map(|it| nodes.address(it)).collect();
+    addresses.iter().try_for_each(|address| wait_for(nodes, address, go_on))?;
+    Ok(addresses.join(","))
 }
 
 /// Returns once the node at `address` answers and knows all other nodes.
-fn wait_for(nodes: &Nodes, address: &str, go_on: GoOn<'_>) -> io::Result<()> {
+fn wait_for(nodes: &dyn Nodes, address: &str, go_on: GoOn<'_>) -> io::Result<()> {
     let (deadline, count) = (Instant::now() + START_LIMIT, nodes.count());
     let is_complete = |mut admin: Admin| {
         count == 1 || admin.metadata(Some(&[])).is_ok_and(|it| it.brokers.len() >= count)
@@ -388,7 +480,14 @@ fn wait_for(nodes: &Nodes, address: &str, go_on: GoOn<'_>) -> io::Result<()> {
         let ended = (0..count).find(|node| nodes.has_exited(*node));
         if ended.is_some() || Instant::now() >= deadline {
             let said = nodes.last_message(ended.unwrap_or(0));
-            let late = if ended.is_none() { "timed out; its last log line is: " } else { "" };
+            let late = match ended {
+                Some(node) if count > 1 => format!("node {}: ", node + 1),
+                Some(_) => String::new(),
+                None => format!(
+                    "timed out waiting for {address}, which this host and the other nodes must be \
+                     able to reach; the last log line is: "
+                ),
+            };
             return Err(io::Error::other(format!("{late}{said}")));
         }
         thread::sleep(POLL_INTERVAL);

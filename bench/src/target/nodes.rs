@@ -28,9 +28,44 @@ use crate::{
 /// The kernel sends SIGHUP to a group with a paused member when the benchmark exits.
 const WATCHDOG: &str = "trap '' HUP INT TERM; read -r line; kill -s KILL 0";
 
-/// The nodes of one target, by index from 0.
+const LOG_BYTES_MAX: usize = 4 << 20;
+
+/// The nodes of one target, by index from 0, on this host or on others.
+pub(crate) trait Nodes: Sync {
+    /// The number of nodes.
+    fn count(&self) -> usize;
+    /// The address of a node's client listener.
+    fn address(&self, index: usize) -> String;
+    /// The port of that address, which no other node has.
+    fn port(&self, index: usize) -> u16;
+    /// Whether a node's process has exited.
+    fn has_exited(&self, index: usize) -> bool;
+    /// Sends the signal that starts a fault.
+    fn disrupt(&self, index: usize, kind: FaultKind) -> io::Result<()>;
+    /// Lets a paused node continue.
+    fn resume(&self, index: usize) -> io::Result<()>;
+    /// Starts a node again, on its data. Its process must have exited.
+    fn restart(&self, index: usize) -> io::Result<()>;
+    /// The end of a node's log.
+    fn log(&self, index: usize) -> String;
+
+    /// The node that listens on `port`. Per-core listeners use the ports after a node's own.
+    fn listening_on(&self, port: i32) -> Option<usize> {
+        let ports = (0..self.count()).map(|index| (i32::from(self.port(index)), index));
+        ports.filter(|(first, _)| *first <= port).max().map(|(_, index)| index)
+    }
+
+    /// The last message in a node's log.
+    fn last_message(&self, index: usize) -> String {
+        let log = self.log(index);
+        let line = log.lines().rfind(|line| line.starts_with(char::is_alphanumeric));
+        line.unwrap_or("the process printed no error message").to_owned()
+    }
+}
+
+/// Nodes that are children of this process.
 #[derive(Debug)]
-pub(crate) struct Nodes {
+pub(crate) struct LocalNodes {
     nodes: Vec<Mutex<Node>>,
     folder: PathBuf,
     /// Ends the nodes if the benchmark aborts or is killed, when no destructor runs. `None` on a
@@ -56,7 +91,7 @@ struct Counters {
     switches: u64,
 }
 
-impl Nodes {
+impl LocalNodes {
     /// No node yet. Creates `folder`, and removes it when dropped.
     pub(super) fn new(folder: PathBuf) -> io::Result<Self> {
         fs::create_dir_all(&folder)?;
@@ -77,7 +112,7 @@ impl Nodes {
         port: u16,
         cpus: &[usize],
     ) -> io::Result<()> {
-        let log = File::create(self.log(self.nodes.len()))?;
+        let log = File::create(self.log_path(self.nodes.len()))?;
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         if let Some(watchdog) = &self.watchdog {
             command.process_group(pid(watchdog).as_raw());
@@ -95,58 +130,9 @@ impl Nodes {
         Ok(())
     }
 
-    /// The number of nodes.
-    pub fn count(&self) -> usize {
-        self.nodes.len()
-    }
-
-    /// The address of a node's client listener.
-    pub fn address(&self, index: usize) -> String {
-        format!("127.0.0.1:{}", self.node(index).port)
-    }
-
-    /// The node that listens on `port`. Per-core listeners use the ports after a node's own.
-    pub fn listening_on(&self, port: i32) -> Option<usize> {
-        let ports = (0..self.count()).map(|index| (i32::from(self.node(index).port), index));
-        ports.filter(|(first, _)| *first <= port).max().map(|(_, index)| index)
-    }
-
     /// The process IDs of the nodes' latest processes.
     pub fn pids(&self) -> Vec<u32> {
         (0..self.count()).map(|index| self.node(index).process.id()).collect()
-    }
-
-    /// Whether a node's process has exited.
-    pub fn has_exited(&self, index: usize) -> bool {
-        let mut node = self.node(index);
-        node.read_counters();
-        node.has_exited()
-    }
-
-    /// Sends the signal that starts a fault.
-    pub fn disrupt(&self, index: usize, kind: FaultKind) -> io::Result<()> {
-        self.node(index).signal(match kind {
-            FaultKind::Kill => Signal::SIGKILL,
-            FaultKind::Pause => Signal::SIGSTOP,
-            FaultKind::Restart => Signal::SIGTERM,
-        })
-    }
-
-    /// Lets a paused node continue.
-    pub fn resume(&self, index: usize) -> io::Result<()> {
-        self.node(index).signal(Signal::SIGCONT)
-    }
-
-    /// Starts a node again, on its data. Its process must have exited.
-    pub fn restart(&self, index: usize) -> io::Result<()> {
-        let mut node = self.node(index);
-        assert!(node.has_exited(), "a node has one process at a time");
-        let Node { command, cpus, process, .. } = &mut *node;
-        *process = super::cpus::on(cpus, || command.spawn())?;
-        let ended = std::mem::take(&mut node.current);
-        node.earlier.cpu += ended.cpu;
-        node.earlier.switches += ended.switches;
-        Ok(())
     }
 
     /// The nodes' resident memory, with the CPU time and the context switches of all processes that
@@ -162,20 +148,60 @@ impl Nodes {
         (usage, switches)
     }
 
-    /// The last message in a node's log.
-    pub fn last_message(&self, index: usize) -> String {
-        let log = fs::read(self.log(index)).unwrap_or_default();
-        let log = String::from_utf8_lossy(&log);
-        let line = log.lines().rfind(|line| line.starts_with(char::is_alphanumeric));
-        line.unwrap_or("the process printed no error message").to_owned()
-    }
-
-    fn log(&self, index: usize) -> PathBuf {
+    fn log_path(&self, index: usize) -> PathBuf {
         self.folder.join(format!("log-{index}"))
     }
 
     fn node(&self, index: usize) -> MutexGuard<'_, Node> {
         self.nodes[index].lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Nodes for LocalNodes {
+    fn count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    fn address(&self, index: usize) -> String {
+        format!("127.0.0.1:{}", self.port(index))
+    }
+
+    fn port(&self, index: usize) -> u16 {
+        self.node(index).port
+    }
+
+    fn has_exited(&self, index: usize) -> bool {
+        let mut node = self.node(index);
+        node.read_counters();
+        node.has_exited()
+    }
+
+    fn disrupt(&self, index: usize, kind: FaultKind) -> io::Result<()> {
+        self.node(index).signal(match kind {
+            FaultKind::Kill => Signal::SIGKILL,
+            FaultKind::Pause => Signal::SIGSTOP,
+            FaultKind::Restart => Signal::SIGTERM,
+        })
+    }
+
+    fn resume(&self, index: usize) -> io::Result<()> {
+        self.node(index).signal(Signal::SIGCONT)
+    }
+
+    fn restart(&self, index: usize) -> io::Result<()> {
+        let mut node = self.node(index);
+        assert!(node.has_exited(), "a node has one process at a time");
+        let Node { command, cpus, process, .. } = &mut *node;
+        *process = super::cpus::on(cpus, || command.spawn())?;
+        let ended = std::mem::take(&mut node.current);
+        node.earlier.cpu += ended.cpu;
+        node.earlier.switches += ended.switches;
+        Ok(())
+    }
+
+    fn log(&self, index: usize) -> String {
+        let log = fs::read(self.log_path(index)).unwrap_or_default();
+        String::from_utf8_lossy(&log[log.len().saturating_sub(LOG_BYTES_MAX)..]).into_owned()
     }
 }
 
@@ -207,7 +233,7 @@ fn pid(process: &Child) -> Pid {
     Pid::from_raw(process.id().try_into().expect("a process ID fits pid_t"))
 }
 
-impl Drop for Nodes {
+impl Drop for LocalNodes {
     /// SIGKILL also ends a paused node. The data is removed, so no clean shutdown is needed.
     fn drop(&mut self) {
         for index in 0..self.count() {

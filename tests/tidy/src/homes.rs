@@ -176,6 +176,7 @@ const HTTP: &[&str] = &[
 const CLAP: &[&str] = &[
     "tools/src/",
     "bench/src/arrivals.rs",
+    "bench/src/hosts/options.rs",
     "bench/src/load/mod.rs",
     "bench/src/released/scenario.rs",
     "bench/src/result/plan.rs",

@@ -12,9 +12,10 @@ use std::{
 
 use clap::{Args, ValueEnum};
 use millrace_bench::{
+    hosts::{HostOptions, Hosts},
     report,
     result::{Goal, Lineup, Manifest, Question, RunFigures},
-    run::{FloorWriter, Progress, Recorded, Runner, Samples, check_search, plan_tuning},
+    run::{Campaign, FloorWriter, Progress, Recorded, Runner, Samples, check_search, plan_tuning},
     scenario::{self, Driver, Effort, Inputs, Overrides, Workload},
     target::{BrokerLauncher, Target},
 };
@@ -146,6 +147,11 @@ struct Setup {
     /// run keep their temporary data here
     #[arg(long, value_name = "DIR", default_value = "bench-result")]
     out: PathBuf,
+    /// Continue the same command after it was stopped, with the finished loads in --out
+    #[arg(long)]
+    resume: bool,
+    #[command(flatten)]
+    hosts: HostOptions,
     #[command(flatten, next_help_heading = "Scenario overrides")]
     overrides: Overrides,
 }
@@ -216,6 +222,9 @@ impl Run {
         if !self.setup.names_a_target() {
             self.setup.lineup.bootstrap_server = inputs.bootstrap_servers().map(str::to_owned);
         }
+        if !self.setup.names_a_target() {
+            self.setup.lineup.targets.extend(self.setup.hosts.default_target().map(str::to_owned));
+        }
         Ok((inputs.workload().clone(), inputs.conflicts().to_vec()))
     }
 }
@@ -231,7 +240,7 @@ impl Knee {
 impl Replay {
     /// Measures as the manifest says, where flags say nothing else.
     pub fn run(mut self) -> Outcome {
-        let RunFigures { manifest, advice, .. } = read(&self.result)?;
+        let RunFigures { manifest, advice, .. } = self.read()?;
         let Manifest { scenario_toml, lineup, goal, .. } = manifest;
         let (earlier, out) = (self.result.canonicalize().ok(), self.setup.out.canonicalize().ok());
         if out.is_some_and(|out| [Some(out.join("result.json")), Some(out)].contains(&earlier)) {
@@ -279,6 +288,15 @@ impl Replay {
         self.check_samples(&scenario)?;
         let purpose = advice.map(|it| Purpose::Explore(it.question)).or(goal.map(Purpose::Search));
         self.setup.measure(&scenario, purpose.unwrap_or(Purpose::Measure), notices)
+    }
+
+    /// A result may come from anyone, so it does not decide on which hosts programs are run.
+    fn read(&self) -> Outcome<RunFigures> {
+        let result = read(&self.result)?;
+        if result.targets.iter().any(|it| !it.hosts.is_empty()) {
+            notice!("millrace: a replay uses only the hosts and workers that its own flags name");
+        }
+        Ok(result)
     }
 
     /// A result may come from anyone, so it does not decide which of the user's data is sent.
@@ -339,13 +357,34 @@ impl Setup {
                 length.as_secs_f64() / 60.0
             );
         }
-        let found = self.loads(scenario, purpose, samples);
+        let mut campaign = self.campaign(scenario)?;
+        let found = self.loads(scenario, purpose, samples, &mut campaign);
         show("");
-        let mut found = found?;
-        tell(&found.result.notices);
-        found.result.notices.splice(..0, notices);
-        found.result.hide_secrets();
-        found.write(&self.out).map_err(unwritable)?;
+        let written = found.and_then(|(mut found, is_complete)| {
+            tell(&found.result.notices);
+            found.result.notices.splice(..0, notices);
+            found.result.hide_secrets();
+            found.write(&self.out).map(|()| (found, is_complete)).map_err(unwritable)
+        });
+        tell(campaign.finish(matches!(written, Ok((_, true)))).as_slice());
+        self.print(&written?.0)
+    }
+
+    fn campaign(&self, scenario: &Workload) -> Outcome<Campaign> {
+        let hosts = format!("{} {:?} {:?}", self.hosts.describe(), self.broker_binary, self.cpus);
+        let mut campaign = Campaign::new(&self.out, scenario, &self.lineup, &hosts);
+        if self.resume {
+            campaign.resume()?;
+        } else if campaign.has_saved_loads() {
+            notice!(
+                "millrace: --out has an unfinished run, which this one replaces after its first \
+                 load; to continue it, press Ctrl-C and add --resume"
+            );
+        }
+        Ok(campaign)
+    }
+
+    fn print(&self, found: &Recorded) -> Outcome {
         let busy = found.result.loads_on_a_busy_disk();
         if busy > 0 {
             notice!(
@@ -361,7 +400,14 @@ impl Setup {
         verdict(&found.result)
     }
 
-    fn loads(&self, scenario: &Workload, purpose: Purpose, samples: Samples) -> Outcome<Recorded> {
+    /// Returns the result, and whether it has all loads.
+    fn loads(
+        &self,
+        scenario: &Workload,
+        purpose: Purpose,
+        samples: Samples,
+        campaign: &mut Campaign,
+    ) -> Outcome<(Recorded, bool)> {
         let is_stopped = signal::flag().map_err(|error| Failure::line(error.to_string()))?;
         show(match scenario.driver {
             Driver::Native => "preparing",
@@ -376,11 +422,15 @@ impl Setup {
                 Failure::line(format!("--broker-binary {}: {error}", binary.display()))
             })?;
         }
+        let hosts = Hosts::connect(&self.hosts, &self.lineup, scenario, &go_on)?;
         let mut targets = match self.cpus {
+            _ if self.hosts.default_target().is_some() => {
+                Target::all_on_hosts(&self.lineup, &launcher, &hosts, &go_on)?
+            }
             Cpus::Auto => Target::all_on_own_cpus(&self.lineup, &launcher, &go_on)?,
             Cpus::Shared => Target::all_while(&self.lineup, &launcher, &go_on)?,
         };
-        targets[0].broker_pid = self.broker_pid.or(targets[0].broker_pid);
+        self.broker_pid.into_iter().for_each(|pid| targets[0].choose_process(pid));
         let logged = Cell::new(Instant::now());
         let on_progress = |progress: &Progress<'_>| {
             if !io::stderr().is_terminal()
@@ -394,12 +444,25 @@ impl Setup {
             go_on()
         };
         let runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &on_progress)?;
-        let mut runner = runner.with_fsync_floor(floor).with_samples(samples);
-        Ok(match purpose {
-            Purpose::Measure => runner.execute(scenario)?,
-            Purpose::Search(goal) => runner.search_knee(scenario, goal)?,
-            Purpose::Explore(question) => runner.tune(scenario, question)?,
-        })
+        let runner = runner.with_fsync_floor(floor).with_samples(samples);
+        let found = purpose.pursue(runner.with_hosts(&hosts).with_campaign(campaign), scenario);
+        if let Err(error) = targets.iter().try_for_each(|it| it.save_logs(&self.out)) {
+            notice!("millrace: cannot save the brokers' logs: {error}");
+        }
+        found
+    }
+}
+
+impl Purpose {
+    fn pursue(self, mut runner: Runner<'_>, scenario: &Workload) -> Outcome<(Recorded, bool)> {
+        let found = match self {
+            Self::Measure => runner.execute(scenario),
+            Self::Search(goal) => runner.search_knee(scenario, goal),
+            Self::Explore(question) => runner.tune(scenario, question),
+        };
+        let found = found.map_err(|it| runner.loss().map_or_else(|| it.into(), Failure::line))?;
+        let is_complete = runner.is_complete() && found.result.cut_short.is_none();
+        Ok((found, is_complete))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{net::TcpListener, path::PathBuf};
 
 use clap::Args;
-use millrace_bench::run::serve_secured;
+use millrace_bench::run::{serve_secured, serve_stdio};
 use millrace_engine::text::{self, FileKind};
 
 use super::command_config::CommandConfig;
@@ -22,6 +22,9 @@ pub struct Worker {
     /// Address to listen on
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9190")]
     listen: String,
+    /// Serve one run on standard input and output, as --hosts and --job-workers start it
+    #[arg(long, hide = true, conflicts_with_all = ["listen", "secret_file"])]
+    stdio: bool,
     #[command(flatten)]
     secret: Secret,
     #[command(flatten)]
@@ -50,13 +53,16 @@ impl Worker {
     /// Works until a signal ends the process.
     pub fn run(&self) -> Outcome {
         let secret = self.secret.read()?;
-        if secret.is_empty() {
+        if secret.is_empty() && !self.stdio {
             return Err(Failure::line(
                 "a worker needs a secret, or anyone could use it; pass a non-empty --secret-file",
             ));
         }
         let (security, _) = self.command_config.read()?;
         security.build()?;
+        if self.stdio {
+            return serve_stdio(security).map_err(|error| Failure::line(error.to_string()));
+        }
         let failed = |error| Failure::line(format!("--listen {}: {error}", self.listen));
         let listener = TcpListener::bind(&self.listen).map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;

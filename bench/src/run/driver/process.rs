@@ -12,7 +12,11 @@ use millrace_net::client::error::{ClientError, Result};
 
 use super::settings::Settings;
 use crate::{
-    cache, kafka::Installation, records::Records, run::job::wake_on_time, scenario::Driver,
+    cache,
+    kafka::Installation,
+    records::Records,
+    run::job::wake_on_time,
+    scenario::{Driver, Workload},
 };
 
 const JAVA_HEAP_MIB: u32 = 1024;
@@ -31,15 +35,24 @@ impl Processes {
         if let Some((_, process)) = self.running.iter().find(|(known, _)| *known == key) {
             return Ok(Some(process.clone()));
         }
-        let command = match driver {
-            Driver::Native => return Ok(None),
-            Driver::Librdkafka => librdkafka(is_secured),
-            Driver::Java => java(),
-        };
+        let Some(command) = command(driver, is_secured) else { return Ok(None) };
         let failed = |error| ClientError::invalid(format!("--driver {driver}: {error}"));
         let process = Arc::new(command.and_then(Process::start).map_err(failed)?);
         self.running.push((key, process.clone()));
         Ok(Some(process))
+    }
+}
+
+/// Builds the driver of `scenario`, unless the cache has it.
+pub fn build(scenario: &Workload) -> io::Result<()> {
+    command(scenario.driver, scenario.is_secured()).transpose().map(drop)
+}
+
+fn command(driver: Driver, is_secured: bool) -> Option<io::Result<Command>> {
+    match driver {
+        Driver::Native => None,
+        Driver::Librdkafka => Some(librdkafka(is_secured)),
+        Driver::Java => Some(java()),
     }
 }
 
@@ -64,7 +77,7 @@ fn java() -> io::Result<Command> {
     let kafka = Installation::fetch()?;
     let sources = [("Driver.java", include_str!("../../../drivers/Driver.java"))];
     let mut build = Command::new("javac");
-    build.args(["-proc:none", "-cp"]).arg(kafka.lib().join("*")).arg("Driver.java");
+    build.args(["-proc:none", "--release=17", "-cp"]).arg(kafka.lib().join("*")).arg("Driver.java");
     let folder = cache::made("driver-java", &sources, &mut build)?;
     Ok(kafka.with_classes(&folder).java("Driver", JAVA_HEAP_MIB))
 }

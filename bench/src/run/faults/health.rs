@@ -15,7 +15,7 @@ const TIMEOUT_MS: u64 = 2_000;
 
 /// The partitions of a load, on the nodes that the benchmark started.
 pub struct Health<'h> {
-    nodes: &'h Nodes,
+    nodes: &'h dyn Nodes,
     topics: Vec<&'h str>,
 }
 
@@ -29,7 +29,7 @@ pub struct Leaders {
 
 impl<'h> Health<'h> {
     /// Watches the topics of `job`.
-    pub fn new(nodes: &'h Nodes, job: &'h Job) -> Self {
+    pub fn new(nodes: &'h dyn Nodes, job: &'h Job) -> Self {
         Self { nodes, topics: job.topics.iter().map(|topic| topic.name.as_str()).collect() }
     }
 

@@ -24,7 +24,7 @@ type Step<T = ()> = Result<T, String>;
 
 /// Injects the faults of one load.
 pub struct Injector<'i> {
-    nodes: &'i Nodes,
+    nodes: &'i dyn Nodes,
     health: Health<'i>,
     faults: &'i [Fault],
     clock: Clock,
@@ -34,7 +34,7 @@ pub struct Injector<'i> {
 
 impl<'i> Injector<'i> {
     /// An injector for the faults of `job`. Dropping the sender of `cancelled` stops it.
-    pub fn new(nodes: &'i Nodes, job: &'i Job, clock: Clock, cancelled: Receiver<()>) -> Self {
+    pub fn new(nodes: &'i dyn Nodes, job: &'i Job, clock: Clock, cancelled: Receiver<()>) -> Self {
         let (health, faults) = (Health::new(nodes, job), &job.scenario.faults);
         Self { nodes, health, faults, clock, cancelled }
     }

@@ -13,6 +13,8 @@ use std::time::Duration;
 pub use effect::{excused, overran, results};
 pub use inject::Injector;
 
+use serde::{Deserialize, Serialize};
+
 use crate::scenario::Fault;
 
 /// The time after a node's recovery that still belongs to its fault, in which clients find the new
@@ -20,7 +22,7 @@ use crate::scenario::Fault;
 const SETTLE: Duration = Duration::from_millis(500);
 
 /// What was done during one load.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct FaultLog {
     /// The injected faults, in order.
     pub events: Vec<Event>,
@@ -29,7 +31,7 @@ pub struct FaultLog {
 }
 
 /// One fault on one node. Times count from the start of the load.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Event {
     /// Its entry in the schedule.
     pub fault: Fault,

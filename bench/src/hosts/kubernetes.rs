@@ -1,0 +1,167 @@
+//! Workers as the pods of a Job, reached with `kubectl attach`.
+//!
+//! A worker is the first process of its container, so the pod ends with the connection. Kubernetes
+//! then removes the Job, even if this process was killed.
+
+use std::{
+    io::Write,
+    process::Stdio,
+    sync::Arc,
+    thread,
+    time::{Duration, Instant},
+};
+
+use millrace_engine::text::escape_controls;
+use millrace_net::client::error::{ClientError, Result};
+use serde_json::{Value, json};
+
+use super::{GoOn, Host, HostOptions, interrupted, last_error, tool};
+use crate::{cache, payload::new_run};
+
+/// The time for scheduling the pods, which may need a new node, and for pulling the image.
+const START_LIMIT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The states of a container that waiting does not cure.
+const STUCK: [&str; 4] =
+    ["ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError"];
+
+/// A Job, which is deleted with this value.
+#[derive(Debug)]
+pub(super) struct Job {
+    kubectl: String,
+    name: String,
+}
+
+impl Job {
+    pub fn create(options: &HostOptions, count: u16) -> Result<Self> {
+        let (kubectl, name) = (&options.kubectl, format!("millrace-bench-{:08x}", new_run()));
+        let mut text = manifest(options, &name, count).to_string();
+        if let Some(patch) = &options.job_patch {
+            let file = format!("--patch-file={}", patch.display());
+            text = run(kubectl, &["patch", "--local", "--filename=-", "-ojson", &file], &text)?;
+            let patched: Value = serde_json::from_str(&text).unwrap_or_default();
+            if patched["metadata"]["name"] != name || !patched["metadata"]["namespace"].is_null() {
+                return Err(ClientError::invalid(
+                    "--job-patch cannot set a name or a namespace; pass the namespace in --kubectl",
+                ));
+            }
+        }
+        run(kubectl, &["create", "--filename=-"], &text)?;
+        Ok(Self { kubectl: kubectl.clone(), name })
+    }
+
+    /// Attaches to each of `count` pods as soon as it runs.
+    pub fn attach(&self, count: usize, go_on: GoOn<'_>) -> Result<Vec<Arc<Host>>> {
+        let (mut hosts, began) = (Vec::<Arc<Host>>::new(), Instant::now());
+        let selector = format!("--selector=job-name={}", self.name);
+        while hosts.len() < count {
+            thread::sleep(POLL_INTERVAL);
+            if !go_on() {
+                return Err(interrupted());
+            }
+            if began.elapsed() > START_LIMIT {
+                return Err(self.timed_out(hosts.len()));
+            }
+            let pods = run(&self.kubectl, &["get", "pods", &selector, "-ojson"], "")?;
+            let pods: Value = serde_json::from_str(&pods).unwrap_or_default();
+            for pod in pods["items"].as_array().into_iter().flatten() {
+                let id = text(&pod["metadata"]["name"]);
+                let name = format!("{}/{id}", text(&pod["spec"]["nodeName"]));
+                let failed = |cause| ClientError::invalid(format!("pod {id} cannot run: {cause}"));
+                if is_running(pod).map_err(failed)? && hosts.iter().all(|it| it.name() != name) {
+                    let mut attach = tool(&self.kubectl);
+                    attach.args(["attach", "--stdin", "--quiet", "--container=worker", &id]);
+                    let host = Host::spawn(&name, attach, Arc::default());
+                    hosts.push(Arc::new(host.map_err(|error| failed(error.to_string()))?));
+                }
+            }
+        }
+        Ok(hosts)
+    }
+
+    fn timed_out(&self, running: usize) -> ClientError {
+        ClientError::invalid(format!(
+            "only {running} pods of the Job {} run after {} s; `kubectl get events` says why",
+            self.name,
+            START_LIMIT.as_secs()
+        ))
+    }
+}
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        let _expires_by_itself = run(&self.kubectl, &["delete", "job", &self.name], "");
+    }
+}
+
+/// Runs `kubectl` with `input`, and returns its output.
+fn run(kubectl: &str, arguments: &[&str], input: &str) -> Result<String> {
+    let failed = |cause| ClientError::invalid(format!("kubectl {} failed: {cause}", arguments[0]));
+    let mut command = tool(kubectl);
+    command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().map_err(|error| failed(error.to_string()))?;
+    let _its_error_says_more = child.stdin.take().map(|mut it| it.write_all(input.as_bytes()));
+    let output = child.wait_with_output().map_err(|error| failed(error.to_string()))?;
+    if !output.status.success() {
+        return Err(failed(last_error(&output)));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+fn text(value: &Value) -> String {
+    escape_controls(value.as_str().unwrap_or_default().trim()).into_owned()
+}
+
+/// Whether the worker of `pod` runs, or why it never will.
+fn is_running(pod: &Value) -> std::result::Result<bool, String> {
+    let mut containers = pod["status"]["containerStatuses"].as_array().into_iter().flatten();
+    let state =
+        containers.find(|it| it["name"] == "worker").map_or(&Value::Null, |it| &it["state"]);
+    let stuck = state.get("waiting").filter(|it| STUCK.contains(&text(&it["reason"]).as_str()));
+    let rejected = Some(&pod["status"]).filter(|it| it["phase"] == "Failed");
+    match state.get("terminated").or(stuck).or(rejected) {
+        Some(cause) => Err(format!("{}: {}", text(&cause["reason"]), text(&cause["message"]))),
+        None => Ok(state.get("running").is_some()),
+    }
+}
+
+/// The pods meet the Pod Security Standard `restricted`. A failed pod does not end the others.
+fn manifest(options: &HostOptions, name: &str, count: u16) -> Value {
+    let mut volumes = vec![json!({"name": "work", "emptyDir": {}})];
+    let mut mounts = vec![json!({"name": "work", "mountPath": "/work"})];
+    if let Some(secret) = &options.job_secret {
+        volumes.push(json!({"name": "client", "secret": {"secretName": secret}}));
+        mounts.push(json!({"name": "client", "mountPath": "/client"}));
+    }
+    let environment = cache::worker_environment().into_iter();
+    let container = json!({
+        "name": "worker", "image": options.job_image, "stdin": true, "stdinOnce": true,
+        "command": ["millrace", "bench", "worker", "--stdio"], "args": options.worker_flags(),
+        "env": environment.map(|it| json!({"name": it.0, "value": it.1})).collect::<Value>(),
+        "workingDir": "/work", "volumeMounts": mounts,
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+        "securityContext": {
+            "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "runAsNonRoot": true,
+            "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
+        },
+    });
+    let labels = json!({"app.kubernetes.io/name": "millrace-bench"});
+    let pod = json!({
+        "containers": [container], "volumes": volumes, "restartPolicy": "Never",
+        "automountServiceAccountToken": false, "enableServiceLinks": false,
+        "terminationGracePeriodSeconds": 1,
+        "topologySpreadConstraints": [{
+            "maxSkew": 1, "topologyKey": "kubernetes.io/hostname",
+            "whenUnsatisfiable": "ScheduleAnyway", "labelSelector": {"matchLabels": labels},
+        }],
+    });
+    json!({
+        "apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name, "labels": labels},
+        "spec": {
+            "completions": count, "parallelism": count, "completionMode": "Indexed",
+            "backoffLimitPerIndex": 0, "ttlSecondsAfterFinished": 10,
+            "template": {"metadata": {"labels": labels}, "spec": pod},
+        },
+    })
+}

@@ -1,0 +1,172 @@
+//! Checks hosts and starts workers on them with the system's `ssh`.
+//!
+//! The scripts are single lines without backslashes or single quotes, so that any login shell
+//! passes them to `sh` unchanged. The user's text reaches them only as arguments.
+
+use std::{
+    fs, io,
+    process::{Child, Command, Stdio},
+    sync::Arc,
+};
+
+use millrace_engine::text::escape_controls;
+use millrace_net::client::error::{ClientError, Result};
+
+use super::{Host, HostOptions, last_error, options::Destination, tool};
+use crate::cache;
+
+const JAVA_VERSION_MIN: u32 = 17;
+
+/// The first value of an option counts, so those of `--ssh` override these.
+const OPTIONS: [&str; 6] = [
+    "-T",
+    "-oBatchMode=yes",
+    "-oConnectTimeout=10",
+    "-oServerAliveInterval=10",
+    "-oServerAliveCountMax=3",
+    "-oLogLevel=ERROR",
+];
+
+/// Changes nothing. `$1` is the directory, and `$2` says whether Java is needed.
+const PROBE: &str = r#"echo; echo "system=$(uname -sm)"; echo "connection=$SSH_CONNECTION";
+    [ -d "$1" ] && [ -w "$1" ] && echo writable=yes;
+    [ "$2" = true ] && echo "java=$(java -XX:-UsePerfData -version 2>&1 | grep " version ")";
+    exit 0"#;
+
+/// Receives a program of `$2` bytes into a new directory in `$1`, and runs the other arguments
+/// there. Each block has a timeout, and is confirmed with a heartbeat. The second `rm` is for files
+/// that a dying broker has created.
+const START: &str = r#"umask 077; cd -- "$1" || exit; size=$2; left=$2; shift 2;
+    own=$(mktemp -d "$PWD/millrace-bench.XXXXXX") || exit;
+    clean() { trap "" HUP INT TERM PIPE; kill -s TERM -- -$$ 2>/dev/null; cd /;
+        rm -rf "$own" 2>/dev/null || { sleep 3; rm -rf "$own"; }; };
+    trap clean EXIT; trap exit HUP INT TERM PIPE; cd "$own" || exit;
+    while [ $left -gt 0 ]; do block=$((left < 1048576 ? left : 1048576)); left=$((left - block));
+        timeout 15 dd bs=$block count=1 iflag=fullblock status=none >> millrace || exit; echo;
+    done;
+    [ $(wc -c < millrace) = $size ] && chmod 700 millrace && env "$@""#;
+
+fn command(options: &HostOptions, host: &Destination, script: &str, words: &[String]) -> Command {
+    let script = script.split_whitespace().collect::<Vec<_>>().join(" ");
+    let quoted: String =
+        words.iter().map(|it| format!(" '{}'", it.replace('\'', r"'\''"))).collect();
+    let mut ssh = tool(&options.ssh);
+    ssh.args(OPTIONS).args(["--", &host.name, &format!("exec sh -c '{script}' sh{quoted}")]);
+    ssh
+}
+
+/// Checks all hosts at once. Returns the address of each of the brokers' hosts.
+pub(super) fn probe(
+    options: &HostOptions,
+    brokers_need_java: bool,
+    clients_need_java: bool,
+) -> Result<Vec<String>> {
+    let kinds = [
+        (&options.hosts, ("--host-dir", options.host_dir.as_str()), brokers_need_java),
+        (&options.worker_hosts, ("--worker-dir", &options.worker_dir), clients_need_java),
+    ];
+    let mut probes = Vec::new();
+    for (hosts, directory, needs_java) in kinds {
+        for host in hosts {
+            let words = [directory.1.to_owned(), needs_java.to_string()];
+            let mut ssh = command(options, host, PROBE, &words);
+            ssh.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+            probes.push((host, directory, ssh.spawn()));
+        }
+    }
+    let (mut addresses, mut problems) = (Vec::new(), Vec::new());
+    for (host, directory, child) in probes {
+        let judged = match child.and_then(Child::wait_with_output) {
+            Ok(it) if it.status.success() => judge(&String::from_utf8_lossy(&it.stdout), directory),
+            Ok(output) => Err(format!("cannot be reached ({})", last_error(&output))),
+            Err(error) => Err(format!("cannot be reached (cannot run ssh: {error})")),
+        };
+        let name = || host.name.rsplit('@').next().unwrap_or_default().to_owned();
+        match judged {
+            Ok(seen) => addresses.push(host.address.clone().or(seen).unwrap_or_else(name)),
+            Err(problem) => problems.push(format!("host {} {problem}", host.name)),
+        }
+    }
+    if !problems.is_empty() {
+        let problems = escape_controls(&problems.join("; ")).into_owned();
+        return Err(ClientError::invalid(format!("nothing was started: {problems}")));
+    }
+    addresses.truncate(options.hosts.len());
+    Ok(addresses)
+}
+
+/// The address at which ssh reached the host that printed `output`, or what that host lacks.
+fn judge(
+    output: &str,
+    (flag, directory): (&str, &str),
+) -> std::result::Result<Option<String>, String> {
+    let field = |name| output.lines().rev().find_map(|line| line.strip_prefix(name));
+    let (system, own) = (field("system="), format!("Linux {}", std::env::consts::ARCH));
+    let system = system.ok_or("runs no shell commands for this user")?;
+    if system != own {
+        return Err(format!("runs {system}, but this program is for {own}"));
+    }
+    if field("writable=").is_none() {
+        return Err(format!("has no writable directory {directory} (choose one with {flag})"));
+    }
+    if let Some(line) = field("java=") {
+        let version = line.split('"').nth(1);
+        let major = version.and_then(|it| it.split(['.', '-']).next()?.parse::<u32>().ok());
+        if major < Some(JAVA_VERSION_MIN) {
+            let found = version.map_or_else(|| "no Java".to_owned(), |it| format!("Java {it}"));
+            return Err(format!(
+                "has {found} on its PATH (install Java {JAVA_VERSION_MIN} or later)"
+            ));
+        }
+    }
+    Ok(field("connection=").and_then(|it| it.split(' ').nth(2)).map(str::to_owned))
+}
+
+type Started = Vec<Arc<Host>>;
+
+/// Starts to copy this program to the brokers' hosts and the workers' hosts.
+pub(super) fn start(options: &HostOptions) -> Result<(Started, Started)> {
+    if options.hosts.is_empty() && options.worker_hosts.is_empty() {
+        return Ok(Default::default());
+    }
+    let failed =
+        |error| ClientError::invalid(format!("cannot copy millrace to the hosts: {error}"));
+    let program: Arc<[u8]> = fs::read("/proc/self/exe").map_err(failed)?.into();
+    let start = |hosts: &[Destination], directory: &str, flags: Vec<String>| {
+        let mut words = vec![directory.to_owned(), program.len().to_string()];
+        words.extend(cache::worker_environment().iter().map(|it| format!("{}={}", it.0, it.1)));
+        words.extend(["./millrace", "bench", "worker", "--stdio"].map(str::to_owned));
+        words.extend(flags);
+        let spawn = |host: &Destination| {
+            Host::spawn(&host.name, command(options, host, START, &words), program.clone())
+        };
+        hosts.iter().map(|it| spawn(it).map(Arc::new)).collect::<io::Result<_>>().map_err(failed)
+    };
+    Ok((
+        start(&options.hosts, &options.host_dir, Vec::new())?,
+        start(&options.worker_hosts, &options.worker_dir, options.worker_flags())?,
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_needs_this_architecture_and_a_recent_java() {
+        let judged = |more: &str| {
+            let system = format!("Hello\nsystem=Linux {}", std::env::consts::ARCH);
+            judge(&format!("{system}\nconnection=::2 1 ::3 22\nwritable=yes\n{more}"), ("", ""))
+        };
+        for fine in ["", "java=openjdk version \"17.0.15\" 2025", "java=java version \"25-ea\""] {
+            assert_eq!(judged(fine), Ok(Some("::3".to_owned())));
+        }
+        for (output, problem) in [
+            ("java=", "has no Java"),
+            ("java=java version \"1.8.0_402\"", "has Java 1.8.0_402"),
+            ("system=Darwin arm64", "runs Darwin arm64"),
+        ] {
+            assert!(judged(output).is_err_and(|it| it.starts_with(problem)), "{output}");
+        }
+    }
+}

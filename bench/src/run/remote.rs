@@ -1,0 +1,174 @@
+//! The clients of a worker, as the runner sees them.
+//!
+//! The runner reads the worker's clock many times, and the fastest exchange bounds the offset to
+//! half its round trip (Cristian, 1989). If a worker is lost during a load, its last checkpoint
+//! stands in for its results. Of the security settings, only the protocol is sent.
+
+use std::{
+    io,
+    net::TcpStream,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use millrace_net::client::error::{ClientError, Result};
+use serde::de::DeserializeOwned;
+
+use super::{
+    client_set::{Checkpoint, ClientResults, ClientSet, Status},
+    clock_anchor::ClockAnchor,
+    driver,
+    job::{Job, SetPosition},
+    worker::{Greeting, Request, without_credentials},
+};
+use crate::{
+    cache,
+    hosts::{Host, VERSION, pipe::RUNNER_SILENCE_MAX},
+    latency::microseconds,
+    result::WorkerClock,
+};
+
+/// Readings of a worker's clock, before a load and after it, and the time for them on a slow link.
+const READINGS: usize = 32;
+const READINGS_TIME: Duration = Duration::from_millis(300);
+
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A worker that runs clients.
+pub(super) struct Remote {
+    host: Arc<Host>,
+    /// The address that its clients use in place of the target's.
+    servers: Option<String>,
+    /// Its clock as read before the load, and how far that reading may be off.
+    reading: (ClockAnchor, Duration),
+    clock: WorkerClock,
+    /// The last that is known of the current load.
+    status: Status,
+    checkpoint: Checkpoint,
+    next_checkpoint: Instant,
+    warmup: Duration,
+}
+
+impl Remote {
+    pub fn new(host: Arc<Host>, servers: Option<String>) -> Self {
+        Self {
+            clock: WorkerClock { worker: host.name().to_owned(), ..WorkerClock::default() },
+            host,
+            servers,
+            reading: (ClockAnchor::wall(), Duration::ZERO),
+            status: Status::default(),
+            checkpoint: Checkpoint::default(),
+            next_checkpoint: Instant::now(),
+            warmup: Duration::ZERO,
+        }
+    }
+
+    /// Greets the worker at `address`; fails when there is none, or it refuses.
+    pub fn connect(address: &str, secret: &str) -> Result<Self> {
+        let mut greeting = TcpStream::connect(address).and_then(Greeting::new).map_err(|error| {
+            ClientError::invalid(format!(
+                "cannot connect to worker {address}: {error}; start `millrace bench worker` there"
+            ))
+        })?;
+        let name = format!("worker {address}");
+        let failed = |error: io::Error| ClientError::from_io(&name, &error);
+        let response: std::result::Result<(), String> =
+            greeting.send(&(VERSION, secret)).and_then(|()| greeting.receive()).map_err(failed)?;
+        response.map_err(|reason| ClientError::invalid(reason).during(&name))?;
+        let pipe = greeting.into_pipe(RUNNER_SILENCE_MAX).map_err(failed)?;
+        Ok(Self::new(Arc::new(Host::new(address, pipe)), None))
+    }
+
+    /// Returns `None` if the worker is lost.
+    fn call_if_alive<T: DeserializeOwned>(&self, request: Request) -> Result<Option<T>> {
+        let response = request.send_to(&self.host);
+        if self.host.loss().is_some() { Ok(None) } else { response.map(Some) }
+    }
+
+    fn read_clock(&self) -> Result<(ClockAnchor, Duration)> {
+        let (mut best, began) = ((self.reading.0, Duration::MAX), Instant::now());
+        for _ in (0..READINGS).take_while(|it| *it < 4 || began.elapsed() < READINGS_TIME) {
+            let asked = Instant::now();
+            let ns = Request::Time.send_to(&self.host)?;
+            let error = asked.elapsed() / 2;
+            if error < best.1 {
+                best = (ClockAnchor { at: asked + error, ns }, error);
+            }
+        }
+        Ok(best)
+    }
+
+    /// Builds the driver here, so that the worker needs no compiler and no downloads.
+    fn copy_driver(&self, job: &Job) -> Result<()> {
+        let failed = |it| ClientError::invalid(format!("--driver {}: {it}", job.scenario.driver));
+        let files = cache::files_for_workers(|| driver::build(&job.scenario)).map_err(failed)?;
+        files.iter().try_for_each(|(from, to)| self.host.copy(from, to, &|| true))
+    }
+}
+
+impl ClientSet for Remote {
+    fn prepare(&mut self, job: &Job, place: SetPosition) -> Result<Option<String>> {
+        (self.status, self.checkpoint) = Default::default();
+        if self.host.takes_files() {
+            self.copy_driver(job)?;
+        }
+        let mut job = Box::new(without_credentials(job));
+        job.servers = self.servers.clone().unwrap_or(job.servers);
+        self.warmup = job.scenario.warmup();
+        let client = Request::Prepare(job, place).send_to(&self.host)?;
+        self.reading = self.read_clock()?;
+        Ok(client)
+    }
+
+    fn start(&mut self, at: Instant) -> Result<()> {
+        self.next_checkpoint = at + self.warmup + Duration::from_secs(1);
+        Request::Start { at_ns: self.reading.0.ns_at(at) }.send_to(&self.host)
+    }
+
+    fn read(&mut self) -> Result<()> {
+        self.call_if_alive::<()>(Request::Read).map(drop)
+    }
+
+    fn stop(&mut self) -> Result<()> {
+        self.call_if_alive::<()>(Request::Stop).map(drop)
+    }
+
+    fn status(&mut self) -> Result<Status> {
+        let lost = Status { is_producing: false, is_reading: false, ..self.status.clone() };
+        self.status = self.call_if_alive(Request::Status)?.unwrap_or(lost);
+        if self.status.is_producing
+            && Instant::now() >= self.next_checkpoint
+            && let Some(checkpoint) = self.call_if_alive::<Checkpoint>(Request::Checkpoint)?
+            && !checkpoint.is_empty()
+        {
+            self.checkpoint = checkpoint;
+            self.next_checkpoint += CHECKPOINT_INTERVAL;
+        }
+        Ok(self.status.clone())
+    }
+
+    fn finish(&mut self) -> Result<ClientResults> {
+        let Some(results) = self.call_if_alive(Request::Finish)? else {
+            return Ok(std::mem::take(&mut self.checkpoint).into_results());
+        };
+        let Ok((after, later_error)) = self.read_clock() else { return Ok(results) };
+        let (before, error) = self.reading;
+        let drift = Duration::from_nanos(after.ns.abs_diff(before.ns_at(after.at)));
+        self.clock.offset_us =
+            after.ns.saturating_sub(ClockAnchor::wall().ns_at(after.at)) as f64 / 1e3;
+        self.clock.error_us = self.clock.error_us.max(microseconds(error.max(later_error + drift)));
+        Ok(results)
+    }
+
+    fn clock(&self) -> Option<WorkerClock> {
+        Some(self.clock.clone())
+    }
+
+    fn host(&self) -> Option<Arc<Host>> {
+        Some(self.host.clone())
+    }
+
+    fn round_trip(&self) -> Duration {
+        self.reading.1 * 2
+    }
+}

@@ -1,0 +1,222 @@
+//! Nodes on other hosts, each a child of the worker there. This file has both sides.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use millrace_engine::text::split_setting;
+use millrace_net::client::error::{ClientError, Result};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+
+use super::{
+    Settings,
+    cluster::{self, Endpoint, Product},
+    free_port,
+    nodes::{LocalNodes, Nodes},
+    product_of,
+};
+use crate::{
+    cache,
+    hosts::{GoOn, Host, Message},
+    kafka::Installation,
+    payload::new_run,
+    result::{FaultKind, Lineup},
+    secrets::target_parts,
+};
+
+/// The name of the copy of `--broker-binary`.
+const OTHER_BUILD: &str = "millrace-broker";
+
+/// The settings that could make a broker write outside the worker's directory.
+const PATH_SETTINGS: [&str; 5] = ["config", "data-dir", "log.dir", "log.dirs", "metadata.log.dir"];
+
+/// What a worker does with nodes. A number identifies one of its nodes.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum NodeRequest {
+    FreePort { address: String, taken: Vec<u16> },
+    Start { product: Product, index: usize, all: Vec<Endpoint>, settings: Vec<(String, String)> },
+    HasExited(usize),
+    Disrupt(usize, FaultKind),
+    Resume(usize),
+    Restart(usize),
+    Log(usize),
+}
+
+/// The nodes of one target. They end with their hosts' workers.
+#[derive(Debug)]
+pub(super) struct RemoteNodes {
+    nodes: Vec<(Arc<Host>, usize)>,
+    endpoints: Vec<Endpoint>,
+}
+
+fn call<T: DeserializeOwned>(host: &Host, request: NodeRequest, go_on: GoOn<'_>) -> io::Result<T> {
+    host.call(&Message::<(), _>::Node(request), go_on).map_err(io::Error::other)
+}
+
+impl RemoteNodes {
+    /// Starts a node on each of `hosts`.
+    pub fn start(
+        hosts: &[(Arc<Host>, String)],
+        (product, millrace): (Product, &Path),
+        settings: Settings<'_>,
+        go_on: GoOn<'_>,
+    ) -> io::Result<Self> {
+        let files = match product {
+            Product::Kafka => cache::files_for_workers(|| Installation::fetch().map(drop))?,
+            Product::Millrace if std::env::current_exe()? == millrace => Vec::new(),
+            Product::Millrace => vec![(millrace.to_owned(), OTHER_BUILD.into())],
+        };
+        let mut endpoints: Vec<Endpoint> = Vec::new();
+        for (host, address) in hosts {
+            let copied = files.iter().try_for_each(|(from, to)| host.copy(from, to, go_on));
+            copied.map_err(io::Error::other)?;
+            let taken = endpoints.iter().map(|it| it.controller_port).collect();
+            let port =
+                call(host, NodeRequest::FreePort { address: address.clone(), taken }, go_on)?;
+            endpoints.push(Endpoint { host: address.clone(), controller_port: port });
+        }
+        let mut nodes = Vec::new();
+        for (index, (host, _)) in hosts.iter().enumerate() {
+            let settings = settings.iter().map(|it| (it.0.to_owned(), it.1.to_owned())).collect();
+            let request = NodeRequest::Start { product, index, all: endpoints.clone(), settings };
+            nodes.push((host.clone(), call(host, request, go_on)?));
+        }
+        Ok(Self { nodes, endpoints })
+    }
+
+    fn call<T: DeserializeOwned>(
+        &self,
+        index: usize,
+        request: impl FnOnce(usize) -> NodeRequest,
+    ) -> io::Result<T> {
+        let (host, number) = &self.nodes[index];
+        call(host, request(*number), &|| true)
+    }
+}
+
+impl Nodes for RemoteNodes {
+    fn count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    fn address(&self, index: usize) -> String {
+        self.endpoints[index].address(self.port(index))
+    }
+
+    fn port(&self, index: usize) -> u16 {
+        self.endpoints[index].client_port()
+    }
+
+    /// The node of a lost host has exited, or is about to.
+    fn has_exited(&self, index: usize) -> bool {
+        self.call(index, NodeRequest::HasExited).unwrap_or(true)
+    }
+
+    fn disrupt(&self, index: usize, kind: FaultKind) -> io::Result<()> {
+        self.call(index, |node| NodeRequest::Disrupt(node, kind))
+    }
+
+    fn resume(&self, index: usize) -> io::Result<()> {
+        self.call(index, NodeRequest::Resume)
+    }
+
+    fn restart(&self, index: usize) -> io::Result<()> {
+        self.call(index, NodeRequest::Restart)
+    }
+
+    fn log(&self, index: usize) -> String {
+        self.call(index, NodeRequest::Log).unwrap_or_else(|error| error.to_string())
+    }
+}
+
+/// The nodes that this worker runs, one of each target, in its current directory.
+#[derive(Default)]
+pub(crate) struct HostedNodes {
+    nodes: Vec<Arc<LocalNodes>>,
+}
+
+impl HostedNodes {
+    pub fn serve(&mut self, request: NodeRequest) -> io::Result<Value> {
+        let node = |at: usize| self.nodes.get(at).ok_or_else(|| io::Error::other("no such node"));
+        Ok(match request {
+            NodeRequest::FreePort { address, taken } => json!(free_port(&address, &taken)?),
+            NodeRequest::Start { product, index, all, settings } => {
+                let settings: Vec<_> = settings.iter().map(|it| (&*it.0, &*it.1)).collect();
+                self.nodes.push(Arc::new(start(product, index, &all, &settings)?));
+                json!(self.nodes.len() - 1)
+            }
+            NodeRequest::HasExited(at) => json!(node(at)?.has_exited(0)),
+            NodeRequest::Disrupt(at, kind) => json!(node(at)?.disrupt(0, kind)?),
+            NodeRequest::Resume(at) => json!(node(at)?.resume(0)?),
+            NodeRequest::Restart(at) => json!(node(at)?.restart(0)?),
+            NodeRequest::Log(at) => json!(node(at)?.log(0)),
+        })
+    }
+
+    /// The node that runs as one of these processes.
+    pub fn among(&self, pids: &[u32]) -> Option<Arc<LocalNodes>> {
+        self.nodes.iter().find(|it| it.pids().iter().any(|pid| pids.contains(pid))).cloned()
+    }
+
+    pub fn log_directories(&self) -> Vec<PathBuf> {
+        self.nodes.iter().map(|it| it.folder().join("data")).collect()
+    }
+}
+
+fn start(
+    product: Product,
+    index: usize,
+    all: &[Endpoint],
+    settings: Settings<'_>,
+) -> io::Result<LocalNodes> {
+    let port = all.get(index).ok_or_else(|| io::Error::other("no such node"))?.client_port();
+    let millrace = fs::canonicalize(OTHER_BUILD).or_else(|_| std::env::current_exe())?;
+    let mut node = LocalNodes::new(std::path::absolute(format!("brokers/{:08x}", new_run()))?)?;
+    let mut command = cluster::node((product, &millrace), (index, all), node.folder(), settings)?;
+    // The host's environment may have the settings of a broker that is installed there.
+    let names = std::env::vars_os().map(|it| it.0);
+    for name in names.filter(|it| it.as_encoded_bytes().starts_with(b"MILLRACE_")) {
+        command.env_remove(name);
+    }
+    node.spawn(command, port, &[])?;
+    Ok(node)
+}
+
+impl Lineup {
+    fn started(&self) -> impl Iterator<Item = (Product, usize)> {
+        self.targets.iter().filter_map(|word| product_of(word.split('+').next()?))
+    }
+
+    pub(crate) fn starts_brokers(&self) -> bool {
+        self.started().next().is_some()
+    }
+
+    pub(crate) fn starts_kafka(&self) -> bool {
+        self.started().any(|it| it.0 == Product::Kafka)
+    }
+
+    /// Checks that the targets can be started on `count` other hosts.
+    pub(crate) fn check_for_hosts(&self, count: usize) -> Result<()> {
+        if let Some(nodes) = self.started().map(|it| it.1).max().filter(|it| *it != count) {
+            return Err(ClientError::invalid(format!(
+                "--hosts names {count}, but the targets need {nodes}: `millrace` and `kafka` run \
+                 on one host, and `millrace-3` and `kafka-3` on three"
+            )));
+        }
+        for part in self.targets.iter().flat_map(|word| target_parts(word)) {
+            let Some((name, value)) = split_setting(&part) else { continue };
+            let inner = split_setting(value).filter(|_| matches!(name, "set" | "override"));
+            let name = inner.map_or(name, |it| it.0);
+            if PATH_SETTINGS.contains(&name) {
+                return Err(ClientError::invalid(format!(
+                    "--targets: {name} cannot be set with --hosts, because the benchmark uses only \
+                     directories that it made; choose the disk with --host-dir"
+                )));
+            }
+        }
+        Ok(())
+    }
+}
