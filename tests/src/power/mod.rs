@@ -15,6 +15,7 @@ use std::{
 };
 
 use self::device::Device;
+pub(crate) use self::device::reply_as_file;
 pub use self::medium::{Cut, Medium, Refused};
 use crate::{install::Outcome, random::Random, timeouts};
 

@@ -157,7 +157,7 @@ const HOMES: &[(&str, &[&str])] = &[
         ],
     ),
     ("seccompiler", &["tests/src/kernel.rs"]),
-    ("fuser", &["tests/src/power/device.rs"]),
+    ("fuser", &["tests/src/imitated/device.rs", "tests/src/power/device.rs"]),
     ("criterion", &["bench/benches/"]),
     ("smallvec", SMALLVEC),
     ("libc", LIBC),
