@@ -74,6 +74,9 @@ impl Recorded {
                  is {codec}; check the topic's compression.type"
             ));
         }
+        if scenario.subscriptions == 0 {
+            notices.push("with --subscriptions 0, records are not checked for loss".to_owned());
+        }
         if loads.iter().any(|load| load.handed.requests.throttling().is_some()) {
             notices.push(
                 "a broker throttled the producers, so the figures depend on their quota; lower \

@@ -99,7 +99,7 @@ impl Job {
     pub fn subscriptions(&self) -> usize {
         match self.scenario.consumers {
             _ if self.partitions() == 0 => 0,
-            0 => 1,
+            0 => usize::from(self.scenario.subscriptions > 0),
             _ => self.scenario.subscriptions as usize,
         }
     }

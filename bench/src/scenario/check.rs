@@ -62,7 +62,7 @@ impl Workload {
                 "--producers must be 1 to 4096",
             ),
             (
-                (1..=4_096).contains(&self.subscriptions),
+                (self.consumers.min(1)..=4_096).contains(&self.subscriptions),
                 "--subscriptions must be 1 to 4096; use --consumers 0 to run without consumers",
             ),
             (i32::try_from(self.linger_ms).is_ok(), "--linger-ms must be below 2^31"),

@@ -180,6 +180,7 @@ impl Workload {
             "trace" => (self.arrivals != Pattern::Trace, "without --arrivals trace"),
             "transaction_records" => (self.transaction_records == 0, "at 0"),
             "transaction_duration_ms" => (self.transaction_duration_ms == 0, "at 0"),
+            "subscriptions" if self.subscriptions == 0 => (false, ""),
             "subscriptions" | "consumer_delay_s" | "assignment" | "consumer_work_us"
                 if self.consumers == 0 =>
             {

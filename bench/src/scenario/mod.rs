@@ -255,7 +255,8 @@ pub struct Workload {
     /// Number of producers, each with its own thread and connections
     #[arg(long, value_name = "N")]
     pub producers: u32,
-    /// Number of independent consumer sets that each read every record
+    /// Number of independent consumer sets that each read every record; 0, with --consumers 0,
+    /// skips the delivery check
     #[arg(long, value_name = "N")]
     pub subscriptions: u32,
     /// Consumers per subscription, which share its partitions; 0 reads only after the run, to check
