@@ -417,6 +417,30 @@ pub const SINK_BUDGET_BYTES: usize = 8 << 20;
 /// What a sink reads ahead on each connection, in bytes.
 pub const SINK_READ_BYTES: usize = 16 << 10;
 
+/// The most partitions in one Metadata response of a sink.
+pub(crate) const SINK_DESCRIBED_PARTITIONS: usize = 100_000;
+
+/// The most connections of a durable sink.
+pub(crate) const SINK_CONNECTIONS: usize = 4_096;
+
+/// The most responses that wait on one of them.
+pub(crate) const SINK_RESPONSES: usize = 64;
+
+/// A durable sink stops reading while its next commit has this many bytes.
+pub(crate) const SINK_GROUP_BYTES: usize = 32 << 20;
+
+/// The second writes in flight of a sink that writes twice.
+pub(crate) const SINK_SECOND_WRITES: usize = 8;
+
+/// The default total size of a sink's reused files.
+pub(crate) const SINK_REUSED_BYTES: u64 = 1 << 30;
+
+/// The step in which a sink preallocates a fresh file.
+pub(crate) const SINK_ALLOCATE_BYTES: u64 = 64 << 20;
+
+/// A sink leaves this much of a disk free, or a tenth of the disk if that is less.
+pub(crate) const SINK_FREE_BYTES: u64 = 4 << 30;
+
 /// The memory of a shard's client connections that have not authenticated yet, in bytes.
 pub const UNAUTHENTICATED_BYTES_PER_SHARD: usize = 32 << 20;
 

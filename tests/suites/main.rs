@@ -10,6 +10,7 @@ mod bench_hosts;
 mod bench_loads;
 mod bench_run;
 mod bench_settings;
+mod bench_sink;
 mod bench_workloads;
 mod cgroup_limits;
 mod changed_directories;

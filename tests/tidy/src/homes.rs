@@ -55,6 +55,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "engine/src/shard/tiering/reconcile.rs",
             "engine/src/tier/",
             "net/src/bucket/s3.rs",
+            "net/src/sink/",
         ],
     ),
     ("object_store", &["net/src/bucket/"]),
@@ -63,7 +64,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("hyper", HTTP),
     ("hyper_util", HTTP),
     ("http_body_util", HTTP),
-    ("tokio", HTTP),
+    ("tokio", TOKIO),
     ("tokio_rustls", HTTP),
     ("rustls", &["net/src/security/"]),
     ("rustls_native_certs", &["net/src/security/tls/trust.rs"]),
@@ -171,6 +172,9 @@ const HTTP: &[&str] = &[
     "net/src/security/tls/https.rs",
     "net/src/security/transport.rs",
 ];
+
+/// The same, and the durable sink, which uses only its channels.
+const TOKIO: &[&str] = &[HTTP[0], HTTP[1], HTTP[2], HTTP[3], HTTP[4], "net/src/sink/"];
 
 /// Commands, and what is a flag of one wherever it is defined.
 const CLAP: &[&str] = &[

@@ -116,7 +116,7 @@ const NET: [(&str, &[&str]); 18] = [
 
 /// What a module of `net` may name of `engine`; those without a row may name all.
 const NET_TO_ENGINE: [(&str, &[&str]); 4] = [
-    ("sink", &["batch", "io"]),
+    ("sink", &["batch", "io", "limits"]),
     ("wire", &["types", "batch", "limits", "error", "io"]),
     ("client", &["acl", "types", "batch", "limits", "error", "io", "text", "fields"]),
     ("admin", &["types", "metrics", "error", "config"]),

@@ -6,6 +6,7 @@ mod report;
 mod round_trip;
 mod run;
 mod self_test;
+mod sink;
 mod worker;
 
 use std::{path::PathBuf, time::Duration};
@@ -53,7 +54,7 @@ pub enum Bench {
     Report(report::Report),
     Compare(compare::Compare),
     SelfTest(self_test::SelfTest),
-    Sink(self_test::Sink),
+    Sink(sink::Sink),
     Worker(worker::Worker),
     /// Load one topic and print throughput, latency and CPU cost, like Kafka's perf tools
     Load(Box<Single>),

@@ -1,4 +1,4 @@
-//! `millrace bench self-test`, and the null sink that it measures drivers against.
+//! `millrace bench self-test`.
 
 use clap::{Args, value_parser};
 use millrace_bench::{
@@ -6,7 +6,6 @@ use millrace_bench::{
     scenario::Driver,
     target::Target,
 };
-use millrace_net::sink::{self, SinkOptions};
 
 use super::{
     INVALID_RUN,
@@ -58,24 +57,4 @@ fn print(checks: &[Check]) -> Outcome<usize> {
     checks.iter().try_for_each(|check| output.line(&check.to_string()))?;
     output.flush()?;
     Ok(checks.iter().filter(|check| check.holds == Some(false)).count())
-}
-
-/// Run a null sink that acknowledges and discards all records, to measure a client alone
-#[derive(Debug, Args)]
-pub struct Sink {
-    /// Port to listen on, on the loopback interface
-    #[arg(long, default_value_t = 9092)]
-    port: u16,
-}
-
-impl Sink {
-    /// Serves until a signal ends the process.
-    pub fn run(&self) -> Outcome {
-        let address = sink::start(self.port, SinkOptions::default())
-            .map_err(|error| Failure::line(format!("--port {}: {error}", self.port)))?;
-        millrace_engine::notice!("the null sink is listening on {address}");
-        loop {
-            std::thread::park();
-        }
-    }
 }

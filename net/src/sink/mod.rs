@@ -2,7 +2,13 @@
 //!
 //! It listens on loopback and runs one thread per connection. Every topic name refers to the same
 //! partitions. Records are discarded, or kept in memory for short tests. An unsupported request
-//! closes its connection.
+//! closes its connection. [`run_durable`] gives the same responses after an fsync.
+
+mod commit;
+mod connection;
+mod durable;
+mod files;
+mod group;
 
 use std::{
     io::{self, BufReader, Read, Write},
@@ -17,8 +23,9 @@ use millrace_engine::{
     io::buf::{Chain, Pool, Slice},
 };
 
+pub use self::durable::{DurableOptions, WriteMode, run_durable};
 use crate::{
-    limits::{SINK_BUDGET_BYTES, SINK_PARTITIONS, SINK_READ_BYTES},
+    limits::{SINK_BUDGET_BYTES, SINK_DESCRIBED_PARTITIONS, SINK_PARTITIONS, SINK_READ_BYTES},
     wire::{
         ApiHeader, ApiId, Cursor, Decode, Encoder, ErrorCode, Grouped, Item, List, Topic,
         api_versions::{ApiVersion, ApiVersionsResponse, Query},
@@ -28,7 +35,16 @@ use crate::{
             PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
         },
         typed::{
+            describe_cluster::{DescribeClusterBroker, DescribeClusterResponse},
+            describe_configs::{
+                DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+                DescribeConfigsResponse, DescribeConfigsResult,
+            },
             init_producer_id::InitProducerIdResponse,
+            list_offsets::{
+                ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
+                ListOffsetsTopicResponse,
+            },
             metadata::{
                 MetadataRequest, MetadataResponse, MetadataResponseBroker,
                 MetadataResponsePartition, MetadataResponseTopic,
@@ -41,13 +57,25 @@ use crate::{
 pub use crate::released::renamed::Conduct;
 
 /// Versions from before topics had ids.
-const OFFERED: [ApiVersion; 5] = [
+const OFFERED: [ApiVersion; 8] = [
     offer(ApiId::Produce, 0, 9),
     offer(ApiId::Fetch, 4, 12),
+    offer(ApiId::ListOffsets, 1, 6),
     offer(ApiId::Metadata, 0, 9),
     offer(ApiId::ApiVersions, 0, 4),
     offer(ApiId::InitProducerId, 0, 4),
+    offer(ApiId::DescribeConfigs, 1, 4),
+    offer(ApiId::DescribeCluster, 0, 1),
 ];
+
+/// The timestamp with which ListOffsets asks for the end of a log.
+const LATEST: i64 = -1;
+
+/// The resource type of a topic in DescribeConfigs.
+const TOPIC_RESOURCE: i8 = 2;
+
+/// Gets each produced batch, and returns `None` to close the connection.
+type Store<'s> = &'s mut dyn FnMut(&Chain) -> Option<()>;
 
 const fn offer(key: ApiId, min_version: i16, max_version: i16) -> ApiVersion {
     ApiVersion { api_key: key.code(), min_version, max_version }
@@ -73,6 +101,7 @@ impl Default for SinkOptions {
 struct Sink {
     options: SinkOptions,
     address: SocketAddr,
+    is_durable: bool,
     logs: Mutex<Vec<Log>>,
     grown: Condvar,
 }
@@ -92,8 +121,7 @@ struct Log {
 pub fn start(port: u16, options: SinkOptions) -> io::Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     let address = listener.local_addr()?;
-    let logs = Mutex::new((0..options.partitions).map(|_| Log::default()).collect());
-    let sink = Arc::new(Sink { options, address, logs, grown: Condvar::new() });
+    let sink = Arc::new(Sink::new(options, address));
     thread::Builder::new().spawn(move || {
         for socket in listener.incoming().map_while(Result::ok) {
             let sink = sink.clone();
@@ -105,6 +133,11 @@ pub fn start(port: u16, options: SinkOptions) -> io::Result<SocketAddr> {
 }
 
 impl Sink {
+    fn new(options: SinkOptions, address: SocketAddr) -> Self {
+        let logs = Mutex::new((0..options.partitions).map(|_| Log::default()).collect());
+        Self { options, address, is_durable: false, logs, grown: Condvar::new() }
+    }
+
     fn serve(&self, mut socket: &TcpStream) -> Option<()> {
         socket.set_nodelay(true).ok()?;
         let mut encoder = Encoder::for_answers(Pool::new(SINK_BUDGET_BYTES));
@@ -115,12 +148,13 @@ impl Sink {
             let length = request_length(prefix, SINK_BUDGET_BYTES).ok()?;
             frame.clear();
             input.by_ref().take(length as u64).read_to_end(&mut frame).ok()?;
-            let answer = self.answer(&Slice::copy_of(&frame).into(), &mut encoder)?;
+            let answer =
+                self.answer(&Slice::copy_of(&frame).into(), &mut encoder, &mut |_| Some(()))?;
             socket.write_all(&answer.to_vec()).ok()?;
         }
     }
 
-    fn answer(&self, frame: &Chain, out: &mut Encoder) -> Option<Chain> {
+    fn answer(&self, frame: &Chain, out: &mut Encoder, store: Store<'_>) -> Option<Chain> {
         let mut body = Cursor::new(frame);
         let ApiHeader { key, version, correlation_id: id, .. } =
             ApiHeader::parse(&mut body).ok()?;
@@ -135,7 +169,14 @@ impl Sink {
                 }
             },
             ApiId::Metadata => {
-                out.response(version, id, &self.describe(Decode::read(body, version).ok()?))
+                out.response(version, id, &self.describe(Decode::read(body, version).ok()?)?)
+            }
+            ApiId::DescribeCluster => out.response(version, id, &self.cluster()),
+            ApiId::DescribeConfigs => {
+                out.response(version, id, &self.configs(Decode::read(body, version).ok()?))
+            }
+            ApiId::ListOffsets => {
+                out.response(version, id, &self.offsets(Decode::read(body, version).ok()?)?)
             }
             ApiId::InitProducerId => {
                 let mut response = InitProducerIdResponse::default();
@@ -145,6 +186,7 @@ impl Sink {
             ApiId::Produce => {
                 let request = ProduceRequest::read(body, version).ok()?;
                 let (topics, batches) = apart(request.topics.iter());
+                batches.iter().try_for_each(|batch| store(&batch.records))?;
                 let topics = Grouped::Values { topics: &topics, partitions: &self.take(&batches)? };
                 if request.acks == 0 {
                     return Some(Chain::new());
@@ -164,7 +206,12 @@ impl Sink {
     }
 
     /// This is node 0, the default of all fields that name one.
-    fn describe(&self, request: MetadataRequest) -> MetadataResponse {
+    fn describe(&self, request: MetadataRequest) -> Option<MetadataResponse> {
+        let topics = request.topics.unwrap_or_default();
+        let each = usize::try_from(self.options.partitions).ok()?;
+        if topics.len().saturating_mul(each) > SINK_DESCRIBED_PARTITIONS.max(each) {
+            return None;
+        }
         let partition = |index| {
             let mut partition = MetadataResponsePartition::default();
             partition.partition_index = index;
@@ -172,7 +219,7 @@ impl Sink {
             partition
         };
         let mut response = MetadataResponse::default();
-        for asked in request.topics.into_iter().flatten() {
+        for asked in topics {
             let mut topic = MetadataResponseTopic::default();
             topic.name = asked.name;
             topic.partitions = (0..self.options.partitions).map(partition).collect();
@@ -182,7 +229,54 @@ impl Sink {
         broker.host = self.address.ip().to_string().into();
         broker.port = self.address.port().into();
         response.brokers.push(broker);
+        Some(response)
+    }
+
+    fn cluster(&self) -> DescribeClusterResponse {
+        let mut broker = DescribeClusterBroker::default();
+        broker.host = self.address.ip().to_string().into();
+        broker.port = self.address.port().into();
+        let mut response = DescribeClusterResponse::default();
+        (response.cluster_id, response.brokers) = ("millrace-sink".into(), vec![broker]);
         response
+    }
+
+    /// The only setting is `flush.messages=1`, on the topics of a durable sink.
+    fn configs(&self, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+        let describe = |asked: DescribeConfigsResource| {
+            let mut result = DescribeConfigsResult::default();
+            result.resource_type = asked.resource_type;
+            result.resource_name = asked.resource_name;
+            if self.is_durable && asked.resource_type == TOPIC_RESOURCE {
+                let mut setting = DescribeConfigsResourceResult::default();
+                (setting.name, setting.value) = ("flush.messages".into(), Some("1".into()));
+                result.configs = vec![setting];
+            }
+            result
+        };
+        let mut response = DescribeConfigsResponse::default();
+        response.results = request.resources.into_iter().map(describe).collect();
+        response
+    }
+
+    /// A log that discards its records starts at its end.
+    fn offsets(&self, request: ListOffsetsRequest) -> Option<ListOffsetsResponse> {
+        let logs = self.logs.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut response = ListOffsetsResponse::default();
+        for asked in request.topics {
+            let mut topic = ListOffsetsTopicResponse::default();
+            topic.name = asked.name;
+            for asked in asked.partitions {
+                let end = logs.get(usize::try_from(asked.partition_index).ok()?)?.end;
+                let is_start = self.options.keeps_records && asked.timestamp != LATEST;
+                let mut partition = ListOffsetsPartitionResponse::default();
+                partition.partition_index = asked.partition_index;
+                partition.offset = if is_start { 0 } else { end };
+                topic.partitions.push(partition);
+            }
+            response.topics.push(topic);
+        }
+        Some(response)
     }
 
     fn take(&self, batches: &[PartitionProduceData]) -> Option<Vec<PartitionProduceResponse<'_>>> {
@@ -202,12 +296,21 @@ impl Sink {
             answers.push(PartitionProduceResponse::appended(batch.index, base_offset, -1, 0));
         }
         drop(logs);
-        self.grown.notify_all();
+        if self.options.keeps_records {
+            self.grown.notify_all();
+        }
         (self.options.before_answer)(records);
         Some(answers)
     }
 
     fn fetch(&self, wanted: &[FetchPartition], wait_ms: i32) -> Option<Vec<PartitionData<'_>>> {
+        if self.is_durable {
+            // Its only thread must not wait. It still offers Fetch, because librdkafka chooses the
+            // format of its batches by that API's versions.
+            let refuse =
+                |it: &FetchPartition| PartitionData::refused(it.index, ErrorCode::InvalidRequest);
+            return Some(wanted.iter().map(refuse).collect());
+        }
         let logs = self.logs.lock().unwrap_or_else(PoisonError::into_inner);
         let wait = Duration::from_millis(u64::try_from(wait_ms).ok()?);
         let has_nothing = |logs: &mut Vec<Log>| wanted.iter().all(|it| unread(logs, it).is_empty());
