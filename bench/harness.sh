@@ -117,6 +117,24 @@ start_millrace_cluster() {
   wait_for "$1" read_address "$1"
 }
 
+# Creates a certificate for 127.0.0.1, and client.properties in `work`. Sets `tls_settings`, with
+# which either broker uses TLS 1.3 and AES-256-GCM.
+make_certificates() {
+  local new=(openssl req -x509 -newkey rsa:2048 -nodes -days 1)
+  local trust=(ssl.truststore.type=PEM "ssl.truststore.location=$work/ca.pem")
+  (
+    umask 077 && cd "$work" &&
+      "${new[@]}" -subj /CN=ca -keyout ca.key -out ca.pem &&
+      "${new[@]}" -subj /CN=broker -keyout broker.key -out broker.crt -CA ca.pem -CAkey ca.key \
+        -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE &&
+      cat broker.key broker.crt > broker.pem
+  ) 2> "$work/probe" || fail "cannot create certificates: $(tail "$work/probe")"
+  printf '%s\n' security.protocol=SSL "${trust[@]}" > "$work/client.properties"
+  # shellcheck disable=SC2034 # The calling script uses it.
+  tls_settings=("${trust[@]}" ssl.keystore.type=PEM "ssl.keystore.location=$work/broker.pem"
+    ssl.enabled.protocols=TLSv1.3 ssl.cipher.suites=TLS_AES_256_GCM_SHA384)
+}
+
 # Folder, flags of Maven. Downloads jars into the folder, unless it exists.
 fetch_jars() {
   [ ! -d "$1" ] || return 0

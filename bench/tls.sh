@@ -27,26 +27,12 @@ require_ports "$port" 4
 make_work_dir "$out"
 logs=$out
 
-make_certificates() (
-  umask 077
-  cd "$work"
-  new=(openssl req -x509 -newkey rsa:2048 -nodes -days 1)
-  "${new[@]}" -subj /CN=ca -keyout ca.key -out ca.pem
-  "${new[@]}" -subj /CN=broker -keyout broker.key -out broker.crt -CA ca.pem -CAkey ca.key \
-    -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE
-  cat broker.key broker.crt > broker.pem
-)
-make_certificates 2> "$out/openssl.log" || fail "see $out/openssl.log"
-trust=(ssl.truststore.type=PEM "ssl.truststore.location=$work/ca.pem")
-printf '%s\n' security.protocol=SSL "${trust[@]}" > "$work/client.properties"
-
+make_certificates
 listener_protocol=SSL client_flags=(--command-config "$work/client.properties")
-settings=("${trust[@]}" ssl.keystore.type=PEM "ssl.keystore.location=$work/broker.pem"
-  ssl.enabled.protocols=TLSv1.3 ssl.cipher.suites=TLS_AES_256_GCM_SHA384)
-start_millrace millrace "$port" "${settings[@]/#/--set=}"
-start_millrace millrace-no-fsync $((port + 1)) "${settings[@]/#/--set=}" \
+start_millrace millrace "$port" "${tls_settings[@]/#/--set=}"
+start_millrace millrace-no-fsync $((port + 1)) "${tls_settings[@]/#/--set=}" \
   --set log.flush.interval.messages=9223372036854775807
-start_kafka kafka $((port + 2)) "${settings[@]}"
+start_kafka kafka $((port + 2)) "${tls_settings[@]}"
 targets=()
 for broker in "${brokers[@]}"; do targets+=(--targets "${address[$broker]}"); done
 
