@@ -203,9 +203,9 @@ pub const BATCH_SHARE: usize = 2;
 /// `batch.size` or one record of at most `max.request.size` (1 MiB), far below.
 pub const DECOMPRESSED_BATCH_CAP_BYTES: usize = 64 << 20;
 
-/// Most bytes of records, decompressed, that are looked at on a shard's core: about 0.1 ms in the
-/// worst case (gzip, or records of a few bytes each), a tenth of a round of its tasks, and as long
-/// as the way to another thread and back. More goes to the threads for long work.
+/// The most bytes of records that a shard decompresses itself, which takes about 0.2 ms with gzip.
+/// Validation allows faster codecs [a multiple](crate::batch::quick_cap_bytes). Larger batches go
+/// to the compute pool.
 pub const QUICK_RECORDS_BYTES: usize = 64 << 10;
 
 /// Threads that validate and recompress large batches; a process with more shards has one for each

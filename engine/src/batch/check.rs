@@ -11,8 +11,9 @@
 use std::{borrow::Cow, fmt};
 
 use super::{
-    checksum::{checksum, shift_checksum},
+    checksum::{checksum_of, shift_checksum},
     compress::CodecError,
+    estimate::quick_cap_bytes,
     header::{Codec, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, TimestampType},
     records::{RecordError, SMALLEST_RECORD_BYTES},
     validate::{self, Summary},
@@ -181,7 +182,7 @@ pub fn check(batch: &Chain, rules: &Rules, now_ms: i64) -> Result<Accepted, Reje
 }
 
 /// As [`check`], but for a thread that others wait for: records that take more work than
-/// decompressing `quick_bytes` are left for later.
+/// decompressing `quick_bytes` of gzip output are left for later.
 pub fn begin(
     batch: &Chain,
     rules: &Rules,
@@ -189,8 +190,12 @@ pub fn begin(
     quick_bytes: usize,
 ) -> Result<Begun, Rejection> {
     let unwalked = Unwalked::new(batch, rules, now_ms)?;
-    let quick_bytes = quick_bytes.min(rules.decompressed_cap_bytes);
-    match unwalked.max_timestamp_ms(quick_bytes) {
+    // A cap of 0 stops a walk before it decompresses anything.
+    let cap_bytes = match quick_bytes < rules.decompressed_cap_bytes {
+        true => quick_cap_bytes(&unwalked.header, &unwalked.payload, quick_bytes).unwrap_or(0),
+        false => quick_bytes,
+    };
+    match unwalked.max_timestamp_ms(cap_bytes.min(rules.decompressed_cap_bytes)) {
         Ok(max_timestamp_ms) => unwalked.accept(max_timestamp_ms).map(Begun::Done),
         // Over the bound of the quick look, not necessarily over the topic's.
         Err(Rejection::TooLarge) if quick_bytes < rules.decompressed_cap_bytes => {
@@ -230,6 +235,7 @@ pub struct Unwalked {
 }
 
 impl Unwalked {
+    #[inline]
     fn new(batch: &Chain, rules: &Rules, now_ms: i64) -> Result<Self, Rejection> {
         let (bytes, header) = one_batch(batch, rules)?;
         if header.base_offset != Offset(0) {
@@ -239,7 +245,7 @@ impl Unwalked {
             return Err(Rejection::TooLarge);
         }
         let payload = batch.sub(HEADER_BYTES..batch.len());
-        if checksum(&bytes, payload.slices().iter().map(|slice| &**slice)) != header.crc {
+        if checksum_of(batch) != header.crc {
             return Err(Rejection::Corrupt);
         }
         check_header(&header)?;
@@ -257,6 +263,7 @@ impl Unwalked {
         }
     }
 
+    #[inline]
     fn accept(self, max_timestamp_ms: i64) -> Result<Accepted, Rejection> {
         let Self { bytes, header, payload, rules, now_ms } = self;
         if HEADER_BYTES.saturating_add(payload.len()) > rules.segment_bytes {
@@ -398,7 +405,9 @@ fn walk(
     validate::walk(header, payload, cap_bytes, |record| {
         // The batch is stored as CreateTime, or else its records' timestamps do not matter.
         let timestamp_ms = header.base_timestamp_ms.wrapping_add(record.timestamp_delta_ms);
-        faults.note(record, timestamp_ms, rules, now_ms);
+        if rules.compacted && !record.has_key || is_out_of_bounds(timestamp_ms, rules, now_ms) {
+            faults.note(record, timestamp_ms, rules, now_ms);
+        }
         max_timestamp_ms = max_timestamp_ms.max(timestamp_ms);
         largest_bytes = largest_bytes.max(record.size_bytes);
     })?;
@@ -420,10 +429,12 @@ struct Faults {
 }
 
 impl Faults {
+    /// Counts a record that lacks a key which it needs, or else has a timestamp out of bounds.
+    #[cold]
     fn note(&mut self, record: &Summary, timestamp_ms: i64, rules: &Rules, now_ms: i64) {
         let reason = if rules.compacted && !record.has_key {
             "Compacted topic cannot accept message without key.".into()
-        } else if is_out_of_bounds(timestamp_ms, rules, now_ms) {
+        } else {
             self.of_timestamp = true;
             if self.named.len() >= RECORD_ERRORS_MAX {
                 return;
@@ -431,8 +442,6 @@ impl Faults {
             let low = now_ms.saturating_sub(rules.timestamp_before_max_ms);
             let high = now_ms.saturating_add(rules.timestamp_after_max_ms);
             format!("Timestamp {timestamp_ms} is out of range, which is [{low}, {high}].").into()
-        } else {
-            return;
         };
         self.count = self.count.saturating_add(1);
         if self.named.len() < RECORD_ERRORS_MAX {

@@ -7,7 +7,10 @@
 //! matrix per bit and costs more than a second pass over a batch of usual size.
 
 use super::header::{CHECKED_FROM, HEADER_BYTES};
-use crate::crc::{crc32c, crc32c_append};
+use crate::{
+    crc::{crc32c, crc32c_append},
+    io::buf::Chain,
+};
 
 /// CRC-32C's polynomial, bits reversed: bit 31 is the coefficient of 1, bit 0 that of x^31.
 const POLYNOMIAL: u32 = 0x82F6_3B78;
@@ -45,6 +48,18 @@ pub fn checksum<'a>(
 ) -> u32 {
     let head = checked_head(header);
     payload.into_iter().fold(crc32c(head), crc32c_append)
+}
+
+/// As [`checksum`], for a whole batch. It takes one pass if the batch lies in one slice.
+pub(super) fn checksum_of(batch: &Chain) -> u32 {
+    let mut unchecked = CHECKED_FROM;
+    let mut parts = batch.slices().iter().map(|slice| {
+        let part = slice.get(unchecked..).unwrap_or_default();
+        unchecked = unchecked.saturating_sub(slice.len());
+        part
+    });
+    let first = crc32c(parts.next().unwrap_or_default());
+    parts.fold(first, crc32c_append)
 }
 
 /// The CRC of a batch after its header changed from `old` to `new`, given the CRC it had and the

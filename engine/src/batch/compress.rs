@@ -23,8 +23,11 @@ use zstd::zstd_safe::{self, DCtx, zstd_sys::ZSTD_ErrorCode};
 
 use super::{header::Codec, lz4, snappy};
 
-/// Least first guess at the size of Zstandard output, in bytes.
-const ZSTD_FIRST_GUESS_BYTES: usize = 16 << 10;
+/// The smallest first guess at the size of the output, in bytes.
+pub(super) const FIRST_GUESS_BYTES: usize = 16 << 10;
+
+/// Output of unknown size gets this many times the size of its input. Little real data needs more.
+pub(super) const RATIO_GUESS: usize = 16;
 
 /// The largest Zstandard window descriptor that a streaming decoder accepts by default: 128 MiB.
 const ZSTD_WINDOW_DESCRIPTOR_MAX: u8 = 17 << 3;
@@ -105,39 +108,51 @@ pub fn decompress(
     cap_bytes: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), CodecError> {
-    out.clear();
-    match codec {
-        Codec::None if input.len() > cap_bytes => return Err(CodecError::OverCap),
-        Codec::None => out.extend_from_slice(input),
-        Codec::Gzip => read_capped(MultiGzDecoder::new(input), codec, cap_bytes, out)?,
-        Codec::Snappy => snappy::decompress(input, cap_bytes, out)?,
-        Codec::Lz4 => match lz4::decompress(input, cap_bytes, out) {
-            // A stored batch may have a frame that validation refuses, such as linked blocks.
-            Err(CodecError::Malformed(_) | CodecError::NotPortable(_)) => {
-                out.clear();
-                read_capped(FrameDecoder::new(input), codec, cap_bytes, out)?;
-            }
-            result => result?,
-        },
-        Codec::Zstd => decompress_zstd(input, cap_bytes, out)?,
-    }
+    let length = decompress_into(codec, input, cap_bytes, out)?;
+    out.truncate(length);
     Ok(())
 }
 
-/// Does what [`decompress`] does, but accepts only what the Java consumer and librdkafka both read.
+/// Overwrites the start of `out`, and returns the size of the output. `out` never shrinks, so a
+/// buffer that is used again is not zero-filled again. All decoders here work this way.
+fn decompress_into(
+    codec: Codec,
+    input: &[u8],
+    cap_bytes: usize,
+    out: &mut Vec<u8>,
+) -> Result<usize, CodecError> {
+    match codec {
+        Codec::None if input.len() > cap_bytes => Err(CodecError::OverCap),
+        Codec::None => {
+            window(out, 0, input.len()).copy_from_slice(input);
+            Ok(input.len())
+        }
+        Codec::Gzip => read_capped(MultiGzDecoder::new(input), codec, cap_bytes, out),
+        Codec::Snappy => snappy::decompress(input, cap_bytes, out),
+        Codec::Lz4 => match lz4::decompress(input, cap_bytes, out) {
+            // A stored batch may have a frame that validation refuses, such as linked blocks.
+            Err(CodecError::Malformed(_) | CodecError::NotPortable(_)) => {
+                read_capped(FrameDecoder::new(input), codec, cap_bytes, out)
+            }
+            result => result,
+        },
+        Codec::Zstd => decompress_zstd(input, cap_bytes, out),
+    }
+}
+
+/// As [`decompress_into`], but accepts only what the Java consumer and librdkafka both read.
 pub(super) fn decompress_portable(
     codec: Codec,
     input: &[u8],
     cap_bytes: usize,
     out: &mut Vec<u8>,
-) -> Result<(), CodecError> {
-    out.clear();
+) -> Result<usize, CodecError> {
     match codec {
         Codec::Gzip => {
             let mut rest = input;
-            read_capped(GzDecoder::new(&mut rest), codec, cap_bytes, out)?;
+            let length = read_capped(GzDecoder::new(&mut rest), codec, cap_bytes, out)?;
             let reason = "librdkafka cannot read data after the first gzip member";
-            if rest.is_empty() { Ok(()) } else { Err(CodecError::NotPortable(reason)) }
+            if rest.is_empty() { Ok(length) } else { Err(CodecError::NotPortable(reason)) }
         }
         Codec::Lz4 => lz4::decompress(input, cap_bytes, out),
         Codec::Snappy if !snappy::is_portable(input) => Err(CodecError::NotPortable(
@@ -146,8 +161,20 @@ pub(super) fn decompress_portable(
         Codec::Zstd if has_oversized_zstd_window(input) => Err(CodecError::NotPortable(
             "the Java consumer cannot read a Zstandard window above 128 MiB",
         )),
-        Codec::None | Codec::Snappy | Codec::Zstd => decompress(codec, input, cap_bytes, out),
+        Codec::None | Codec::Snappy | Codec::Zstd => decompress_into(codec, input, cap_bytes, out),
     }
+}
+
+/// The `length` bytes of `out` from `start` on. `out` grows if it ends before them.
+pub(super) fn window(out: &mut Vec<u8>, start: usize, length: usize) -> &mut [u8] {
+    let end = start.saturating_add(length);
+    out.resize(out.len().max(end), 0);
+    out.get_mut(start..end).unwrap_or_default()
+}
+
+/// The size that the Zstandard frame at the start of `input` declares, if any.
+pub(super) fn declared_zstd_bytes(input: &[u8]) -> Option<usize> {
+    usize::try_from(zstd_safe::get_frame_content_size(input).ok()??).ok()
 }
 
 fn has_oversized_zstd_window(mut rest: &[u8]) -> bool {
@@ -165,24 +192,30 @@ fn has_oversized_zstd_window(mut rest: &[u8]) -> bool {
 }
 
 fn read_capped(
-    decoder: impl Read,
+    mut decoder: impl Read,
     codec: Codec,
     cap_bytes: usize,
     out: &mut Vec<u8>,
-) -> Result<(), CodecError> {
-    // One byte more than the cap tells "exactly the cap" from "more".
-    let limit = u64::try_from(cap_bytes).unwrap_or(u64::MAX).saturating_add(1);
-    decoder.take(limit).read_to_end(out).map_err(|_| CodecError::Malformed(codec))?;
-    if out.len() > cap_bytes {
-        return Err(CodecError::OverCap);
+) -> Result<usize, CodecError> {
+    let mut read = |target: &mut [u8]| decoder.read(target).or(Err(CodecError::Malformed(codec)));
+    let mut filled = 0;
+    while filled < cap_bytes {
+        let length = match out.len().saturating_sub(filled) {
+            0 => filled.max(FIRST_GUESS_BYTES),
+            spare => spare,
+        };
+        match read(window(out, filled, length.min(cap_bytes.saturating_sub(filled))))? {
+            0 => return Ok(filled),
+            made => filled = filled.saturating_add(made),
+        }
     }
-    Ok(())
+    if read(&mut [0])? == 0 { Ok(filled) } else { Err(CodecError::OverCap) }
 }
 
 /// In one call into a buffer that grows on demand, not by stream: a stream allocates the window
 /// that the frame declares (up to 128 MiB), and the declared content size is no more to be trusted.
-/// Repeating from the start at four times the size costs at most a third more in all.
-fn decompress_zstd(input: &[u8], cap_bytes: usize, out: &mut Vec<u8>) -> Result<(), CodecError> {
+/// If the buffer is too small, the work is repeated with four times the size.
+fn decompress_zstd(input: &[u8], cap_bytes: usize, out: &mut Vec<u8>) -> Result<usize, CodecError> {
     thread_local! {
         /// A context takes about 100 KiB, so each thread keeps one.
         static CONTEXT: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
@@ -199,15 +232,19 @@ fn decompress_zstd_with(
     input: &[u8],
     cap_bytes: usize,
     out: &mut Vec<u8>,
-) -> Result<(), CodecError> {
+) -> Result<usize, CodecError> {
     let malformed = CodecError::Malformed(Codec::Zstd);
-    let mut guess = input.len().saturating_mul(4).max(ZSTD_FIRST_GUESS_BYTES).min(cap_bytes);
+    let likely = input.len().saturating_mul(RATIO_GUESS);
+    let likely = declared_zstd_bytes(input).map_or(likely, |declared| declared.min(likely));
+    let mut guess = likely.max(FIRST_GUESS_BYTES).max(out.len()).min(cap_bytes);
     loop {
-        out.clear();
-        out.reserve_exact(guess);
-        match context.decompress(out, input) {
-            Ok(_) if out.len() > cap_bytes => return Err(CodecError::OverCap),
-            Ok(_) => return Ok(()),
+        if out.len() < guess {
+            // Unlike a resize, this copies nothing and leaves unused pages untouched.
+            drop(std::mem::take(out));
+            *out = vec![0; guess];
+        }
+        match context.decompress(window(out, 0, guess), input) {
+            Ok(made) => return Ok(made),
             Err(code) => {
                 let short =
                     zstd_safe::is_error_kind(code, ZSTD_ErrorCode::ZSTD_error_dstSize_tooSmall);

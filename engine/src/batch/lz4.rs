@@ -7,7 +7,10 @@
 use lz4_flex::block::{DecompressError, decompress_into};
 use twox_hash::XxHash32;
 
-use super::{compress::CodecError, header::Codec};
+use super::{
+    compress::{CodecError, FIRST_GUESS_BYTES, RATIO_GUESS, window},
+    header::Codec,
+};
 
 const MAGIC: [u8; 4] = 0x184D_2204_u32.to_le_bytes();
 
@@ -22,13 +25,10 @@ const CONTENT_CHECKSUM: u8 = 1 << 2;
 /// Set in the length of a block that is stored uncompressed.
 const UNCOMPRESSED_BLOCK: u32 = 1 << 31;
 
-/// The smallest first guess at the size of a decompressed block, in bytes.
-const FIRST_GUESS_BYTES: usize = 16 << 10;
-
 const MALFORMED: CodecError = CodecError::Malformed(Codec::Lz4);
 
 /// The header of a frame.
-struct Descriptor {
+pub(super) struct Descriptor {
     flags: u8,
     block_max_bytes: usize,
     /// 0 if the frame does not declare it.
@@ -36,7 +36,7 @@ struct Descriptor {
 }
 
 impl Descriptor {
-    fn take(rest: &mut &[u8]) -> Result<Self, CodecError> {
+    pub(super) fn take(rest: &mut &[u8]) -> Result<Self, CodecError> {
         let start = rest.strip_prefix(&MAGIC).ok_or(MALFORMED)?;
         *rest = start;
         let [flags, sizes] = take(rest)?;
@@ -60,6 +60,16 @@ impl Descriptor {
         Ok(Self { flags, block_max_bytes, content_bytes })
     }
 
+    /// The stored size of the block that starts with `word`, and a high guess at its decompressed
+    /// size. `None` at the end of the frame.
+    pub(super) fn estimate_block(&self, word: u32) -> Option<(usize, usize)> {
+        let length = (word & !UNCOMPRESSED_BLOCK) as usize;
+        let framing = if self.flags & BLOCK_CHECKSUMS == 0 { 4 } else { 8 };
+        let ratio = if word & UNCOMPRESSED_BLOCK == 0 { RATIO_GUESS } else { 1 };
+        let decompressed = length.saturating_mul(ratio).min(self.block_max_bytes);
+        (word != 0).then_some((length.saturating_add(framing), decompressed))
+    }
+
     /// Takes the checksum of `bytes` off `rest` and compares it, if `flag` says that there is one.
     fn check(&self, flag: u8, bytes: &[u8], rest: &mut &[u8]) -> Result<(), CodecError> {
         let is_good =
@@ -68,12 +78,12 @@ impl Descriptor {
     }
 }
 
-/// Decompresses the one frame in `input` into the empty `out`, which grows to at most `cap_bytes`.
+/// Decompresses the one frame in `input` to the start of `out`, and returns its size.
 pub(super) fn decompress(
     input: &[u8],
     cap_bytes: usize,
     out: &mut Vec<u8>,
-) -> Result<(), CodecError> {
+) -> Result<usize, CodecError> {
     let mut rest = input;
     let frame = Descriptor::take(&mut rest)?;
     // The Java consumer takes an empty block for the end of the frame.
@@ -98,10 +108,9 @@ pub(super) fn decompress(
         filled = filled.saturating_add(made);
         has_ended = made == 0;
     }
-    out.truncate(filled);
-    frame.check(CONTENT_CHECKSUM, out, &mut rest)?;
-    let has_declared_size = [0, out.len() as u64].contains(&frame.content_bytes);
-    if has_declared_size && rest.is_empty() { Ok(()) } else { Err(MALFORMED) }
+    frame.check(CONTENT_CHECKSUM, window(out, 0, filled), &mut rest)?;
+    let has_declared_size = [0, filled as u64].contains(&frame.content_bytes);
+    if has_declared_size && rest.is_empty() { Ok(filled) } else { Err(MALFORMED) }
 }
 
 /// Decompresses one block into `out` at `start`, and returns its size. A block does not declare its
@@ -115,12 +124,17 @@ fn decompress_block(
 ) -> Result<usize, CodecError> {
     let limit = block_max_bytes.min(cap_bytes.saturating_sub(start));
     // Every block but the last is usually full.
-    let mut guess = block.len().saturating_mul(4).max(FIRST_GUESS_BYTES).max(start).min(limit);
+    let likely = block.len().saturating_mul(RATIO_GUESS).max(FIRST_GUESS_BYTES).max(start);
+    let mut guess = likely.max(out.len().saturating_sub(start)).min(limit);
     loop {
         match decompress_into(block, window(out, start, guess)) {
             Ok(made) => return Ok(made),
             Err(DecompressError::OutputTooSmall { .. }) if guess < limit => {
                 guess = guess.saturating_mul(4).min(limit);
+                if start == 0 {
+                    // Growing would copy the failed attempt, and may double the capacity.
+                    *out = Vec::new();
+                }
             }
             Err(DecompressError::OutputTooSmall { .. }) if limit < block_max_bytes => {
                 return Err(CodecError::OverCap);
@@ -128,13 +142,6 @@ fn decompress_block(
             Err(_) => return Err(MALFORMED),
         }
     }
-}
-
-/// The `length` bytes of `out` from `start` on. `out` grows if it ends before them.
-fn window(out: &mut Vec<u8>, start: usize, length: usize) -> &mut [u8] {
-    let end = start.saturating_add(length);
-    out.resize(out.len().max(end), 0);
-    out.get_mut(start..end).unwrap_or_default()
 }
 
 fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], CodecError> {

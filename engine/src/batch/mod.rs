@@ -11,6 +11,7 @@ mod builder;
 mod check;
 mod checksum;
 mod compress;
+mod estimate;
 mod filter;
 #[cfg(test)]
 mod golden;
@@ -25,6 +26,7 @@ mod mend;
 mod mirrored;
 mod recompress;
 mod records;
+mod scratch;
 mod snappy;
 mod validate;
 mod varint;
@@ -33,6 +35,7 @@ pub use builder::{BatchBuilder, BatchOptions, BuildError, NewRecord, NewRecordHe
 pub use check::{Accepted, Begun, RecordErrors, Rejection, Rules, Unwalked, begin, check};
 pub use checksum::{checksum, shift_checksum};
 pub use compress::{CodecError, compress, decompress};
+pub use estimate::quick_cap_bytes;
 pub use filter::{Filtered, Remains, filter, for_each_record, is_intact};
 pub(crate) use header::end_of;
 pub use header::{Codec, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, TimestampType};

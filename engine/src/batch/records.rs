@@ -69,7 +69,7 @@ pub fn record_bytes<'a>(
 }
 
 /// The bytes of `payload`, copied only if they lie in several slices.
-pub(super) fn in_one_piece(payload: &Chain) -> Cow<'_, [u8]> {
+fn in_one_piece(payload: &Chain) -> Cow<'_, [u8]> {
     match payload.slices() {
         [] => Cow::Borrowed(&[]),
         [only] => Cow::Borrowed(only),

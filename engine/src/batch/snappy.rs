@@ -4,11 +4,14 @@
 //! and a raw Snappy block of at most 32 KiB of input); some clients send a single raw block. The
 //! standard Snappy framing format is a third thing and never occurs.
 
-use super::{compress::CodecError, header::Codec};
+use super::{
+    compress::{CodecError, window},
+    header::Codec,
+};
 
 /// Start of the framing. No raw block starts so: behind the length that `\x82S` spells, `N` would
 /// copy from output that is not there yet.
-const MAGIC: [u8; 8] = *b"\x82SNAPPY\0";
+pub(super) const MAGIC: [u8; 8] = *b"\x82SNAPPY\0";
 
 /// Version and lowest compatible version, both 1.
 const VERSIONS: [u8; 8] = [0, 0, 0, 1, 0, 0, 0, 1];
@@ -36,15 +39,16 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), CodecError
     Ok(())
 }
 
-/// Appends `input`, framed or raw, decompressed to `out`, which grows to at most `cap_bytes`.
+/// Decompresses `input`, framed or raw, to the start of `out`, and returns its size.
 pub(super) fn decompress(
     input: &[u8],
     cap_bytes: usize,
     out: &mut Vec<u8>,
-) -> Result<(), CodecError> {
+) -> Result<usize, CodecError> {
     let Some(mut rest) = after_frame_header(input)? else {
-        return decompress_block(input, cap_bytes, out);
+        return decompress_block(input, cap_bytes, out, 0);
     };
+    let mut filled = 0;
     while !rest.is_empty() {
         // Streams may be joined: where a length is expected, a new header may stand.
         if let Some(behind) = after_frame_header(rest)? {
@@ -54,10 +58,10 @@ pub(super) fn decompress(
         let (length, behind) = rest.split_first_chunk().ok_or(MALFORMED)?;
         let length = usize::try_from(u32::from_be_bytes(*length)).map_err(|_| MALFORMED)?;
         let (block, behind) = behind.split_at_checked(length).ok_or(MALFORMED)?;
-        decompress_block(block, cap_bytes, out)?;
+        filled = decompress_block(block, cap_bytes, out, filled)?;
         rest = behind;
     }
-    Ok(())
+    Ok(filled)
 }
 
 /// Whether `input` avoids the two forms of framing that a standard consumer rejects: Java requires
@@ -82,18 +86,28 @@ fn after_frame_header(input: &[u8]) -> Result<Option<&[u8]>, CodecError> {
     }
 }
 
-fn decompress_block(block: &[u8], cap_bytes: usize, out: &mut Vec<u8>) -> Result<(), CodecError> {
-    let declared = snap::raw::decompress_len(block).map_err(|_| MALFORMED)?;
+/// The decompressed size that a raw block declares in its first bytes.
+pub(super) fn declared_bytes(block: &[u8]) -> Option<usize> {
+    snap::raw::decompress_len(block).ok()
+}
+
+/// Decompresses one block into `out` at `start`, and returns where it ends.
+fn decompress_block(
+    block: &[u8],
+    cap_bytes: usize,
+    out: &mut Vec<u8>,
+    start: usize,
+) -> Result<usize, CodecError> {
+    let declared = declared_bytes(block).ok_or(MALFORMED)?;
     // The declared length is believed only as far as the input could fill it.
     if declared > block.len().saturating_mul(EXPANSION_MAX) {
         return Err(MALFORMED);
     }
-    let start = out.len();
     let end = start.checked_add(declared).filter(|end| *end <= cap_bytes);
-    out.resize(end.ok_or(CodecError::OverCap)?, 0);
-    let target = out.get_mut(start..).unwrap_or_default();
+    let end = end.ok_or(CodecError::OverCap)?;
+    let target = window(out, start, declared);
     let made = snap::raw::Decoder::new().decompress(block, target).map_err(|_| MALFORMED)?;
-    if made == declared { Ok(()) } else { Err(MALFORMED) }
+    if made == declared { Ok(end) } else { Err(MALFORMED) }
 }
 
 #[cfg(test)]

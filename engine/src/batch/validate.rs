@@ -8,15 +8,16 @@
 use std::slice;
 
 use super::{
-    compress::{CodecError, decompress_portable},
+    compress::CodecError,
     header::{Codec, Header},
-    records::{RecordError, in_one_piece},
+    records::RecordError,
+    scratch::with_decompressed,
     varint::read_signed,
 };
 use crate::io::buf::{Chain, Slice};
 
 /// Walking one record or record header takes about as long as decompressing this many bytes.
-const BYTES_PER_STEP: usize = 4;
+pub(super) const BYTES_PER_STEP: usize = 4;
 
 /// What the checks of a topic need to know about a record.
 pub(super) struct Summary {
@@ -56,9 +57,9 @@ pub(super) fn walk(
     if payload.len() > cap_bytes {
         return Err(CodecError::OverCap.into());
     }
-    let mut records = Vec::new();
-    decompress_portable(codec, &in_one_piece(payload), cap_bytes, &mut records)?;
-    Reader::new(&records, &[], usize::MAX).walk(header, visit)
+    with_decompressed(codec, payload, cap_bytes, |records| {
+        Reader::new(records, &[], usize::MAX).walk(header, visit)
+    })?
 }
 
 /// Why a record ends the walk.
@@ -102,6 +103,7 @@ impl<'a> Reader<'a> {
         if self.remaining() == 0 { Ok(()) } else { Err(RecordError::BytesRemain) }
     }
 
+    #[inline]
     fn record(&mut self) -> Result<Summary, Stop> {
         if self.remaining() == 0 {
             return Err(Stop::Malformed("the batch has fewer records than its header counts"));
@@ -140,6 +142,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Skips a key or a value. Returns `false` for null.
+    #[inline(always)]
     fn skip_field(&mut self) -> Result<bool, Stop> {
         let Some(mut left) = self.length()? else { return Ok(false) };
         while self.current.split_off(..left).is_none() {
@@ -150,6 +153,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a length. Returns `None` for null.
+    #[inline(always)]
     fn length(&mut self) -> Result<Option<usize>, Stop> {
         match self.varint_i32()? {
             -1 => Ok(None),
@@ -159,11 +163,26 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline(always)]
     fn varint_i32(&mut self) -> Result<i32, Stop> {
         i32::try_from(self.varint(5)?).or(Err(Stop::Malformed("a varint exceeds 32 bits")))
     }
 
+    /// Nearly all varints of real records have one or two bytes.
+    #[inline(always)]
     fn varint(&mut self, bytes_max: u32) -> Result<i64, Stop> {
+        let (raw, rest) = match self.current {
+            [only @ ..0x80, rest @ ..] => (i64::from(*only), rest),
+            [low, high @ ..0x80, rest @ ..] => {
+                (i64::from(low & 0x7F) | i64::from(*high) << 7, rest)
+            }
+            _ => return self.any_varint(bytes_max),
+        };
+        self.current = rest;
+        Ok((raw >> 1) ^ -(raw & 1))
+    }
+
+    fn any_varint(&mut self, bytes_max: u32) -> Result<i64, Stop> {
         let value = read_signed(|| self.byte(), bytes_max);
         value.ok_or(Stop::Malformed("a varint is truncated or too long"))
     }

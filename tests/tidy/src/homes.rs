@@ -40,7 +40,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("flate2", &["engine/src/batch/compress.rs"]),
     ("snap", &["engine/src/batch/snappy.rs"]),
     ("lz4_flex", &["engine/src/batch/"]),
-    ("zstd", &["engine/src/batch/compress.rs"]),
+    ("zstd", &["engine/src/batch/compress.rs", "engine/src/batch/check/tests/"]),
     (
         "futures_util",
         &[

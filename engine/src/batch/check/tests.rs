@@ -2,7 +2,7 @@ mod validation;
 
 use super::*;
 use crate::{
-    batch::{BatchBuilder, BatchOptions, NewRecord},
+    batch::{BatchBuilder, BatchOptions, NewRecord, checksum},
     io::buf::Slice,
     types::ProducerId,
 };

@@ -118,6 +118,49 @@ fn an_lz4_block_costs_what_it_holds_and_not_what_it_declares() {
     }
 }
 
+/// Records of 1,000 bytes that every codec shrinks several times.
+fn compressible(count: u32) -> Vec<u8> {
+    let word = |at: u32| format!("order{:05}", at.wrapping_mul(2_654_435_761) >> 22);
+    let text: String = (0..count * 100).map(word).collect();
+    let record = |value| NewRecord { value: Some(value), ..keyed(NOW_MS) };
+    batch_of(Codec::None, &text.as_bytes().chunks(1000).map(record).collect::<Vec<_>>())
+}
+
+#[test]
+fn a_large_batch_is_not_decompressed_on_the_shard_and_reuses_memory() {
+    for (count, is_long) in [(270, true), (60, false)] {
+        let plain = compressible(count);
+        let records = &plain[HEADER_BYTES..];
+        let codecs = [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
+        let mut payloads = codecs.map(|codec| (codec, compressed(codec, records))).to_vec();
+        // As from the Java producer, without a declared size.
+        payloads.push((Codec::Zstd, zstd::encode_all(records, 3).expect("compresses")));
+        for (codec, payload) in payloads {
+            let batch = in_slices(&with_payload(&plain, codec, &payload), 7_001);
+            let accepted = check(&batch, &Rules::default(), NOW_MS).expect("valid");
+            let cap_bytes = quick_cap_bytes(&accepted.header, &accepted.payload, 64 << 10);
+            assert_eq!(cap_bytes.is_none(), is_long, "{codec:?}");
+            let (again, counts) = counted(|| check(&batch, &Rules::default(), NOW_MS));
+            // The state of the gzip decoder is new each time.
+            let peak_max = if codec == Codec::Gzip { 100 << 10 } else { 4 << 10 };
+            assert!(again.is_ok() && counts.peak <= peak_max, "{codec:?}: {counts:?}");
+        }
+    }
+}
+
+#[test]
+fn an_earlier_batch_neither_completes_a_truncated_one_nor_raises_the_cap() {
+    let plain = compressible(30);
+    let records = &plain[HEADER_BYTES..];
+    for codec in Codec::ALL.into_iter().filter(|codec| *codec != Codec::None) {
+        let whole = with_payload(&plain, codec, &compressed(codec, records));
+        let capped = |bytes| Rules { decompressed_cap_bytes: bytes, ..Rules::default() };
+        assert!(verdict(&whole, &capped(records.len())).is_ok(), "{codec:?}");
+        assert!(is_refused(&plain, codec, &compressed(codec, &records[..records.len() - 1])));
+        assert_eq!(verdict(&whole, &capped(records.len() - 1)).err(), Some(Rejection::TooLarge));
+    }
+}
+
 /// The start of an LZ4 frame with independent blocks of 4 MiB and this content size.
 fn lz4_header(content_bytes: u64) -> Vec<u8> {
     let descriptor = [&[0x68, 0x70][..], &content_bytes.to_le_bytes()].concat();
