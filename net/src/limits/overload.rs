@@ -43,6 +43,12 @@ pub(crate) const HUNG_DISK_AFTER: Duration = Duration::from_secs(30);
 /// Further batches wait.
 pub const LONG_FRAMES_BYTES_PER_SHARD: usize = 4 << 20;
 
+/// The most batches of one request that are at the compute pool together.
+pub(crate) const VALIDATED_TOGETHER_MAX: usize = 8;
+
+/// The largest buffer of a Produce request that waits: the default `max.request.size`.
+pub(crate) const MOVED_BUFFER_BYTES: usize = 1 << 20;
+
 /// A smaller batch counts as this much, because it has at least as many bytes of records.
 pub(crate) const VALIDATION_BYTES_MIN: usize = millrace_engine::limits::QUICK_RECORDS_BYTES;
 

@@ -6,7 +6,11 @@ use millrace_engine::{
     types::TopicPartition,
 };
 
-use crate::{handler::shared::Broker, limits::VALIDATION_BYTES_MIN, recorder::Bottleneck};
+use crate::{
+    handler::shared::{Broker, semaphore::Permit},
+    limits::VALIDATION_BYTES_MIN,
+    recorder::Bottleneck,
+};
 
 /// Runs `work` on batches of `bytes` at the compute pool, when it is their turn.
 pub(super) async fn validate<T: Send + 'static>(
@@ -14,11 +18,17 @@ pub(super) async fn validate<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> T {
+    let _permit = wait_for_pool(broker, bytes).await;
+    broker.shard.env().run_long(work).await
+}
+
+/// Waits until batches of `bytes` may go to the compute pool.
+pub(super) async fn wait_for_pool(broker: &Broker, bytes: usize) -> Permit {
     let env = broker.shard.env();
     let since_ns = env.monotonic_ns();
-    let _turn = broker.long_frames.acquire_fairly(bytes.max(VALIDATION_BYTES_MIN), bytes).await;
+    let permit = broker.long_frames.acquire_fairly(bytes.max(VALIDATION_BYTES_MIN), bytes).await;
     broker.recorder.waited(Bottleneck::Validation, env.monotonic_ns() - since_ns);
-    env.run_long(work).await
+    permit
 }
 
 /// Whether the owner of `partition` takes batches of `bytes` without a wait for its disk.

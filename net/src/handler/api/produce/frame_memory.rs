@@ -6,7 +6,7 @@ use millrace_engine::io::{
     runtime::RealEnv,
 };
 
-use crate::limits::MOVED_AT_A_TIME_BYTES;
+use crate::limits::{MOVED_AT_A_TIME_BYTES, MOVED_BUFFER_BYTES};
 
 /// Which memory holds the bytes of a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -23,20 +23,21 @@ impl FrameMemory {
     }
 }
 
-/// The frame in memory of its own. Other tasks run between two pieces.
+/// The frame in memory of its own. Its buffers are large, so that a decoder finds a batch in one
+/// piece and need not copy it again. Other tasks run during the copy.
 pub(super) async fn moved_out(env: &RealEnv, frame: Chain) -> Chain {
     if FrameMemory::of(&frame) == FrameMemory::Own {
         return frame;
     }
     let mut moved = Chain::new();
-    let mut at = 0;
-    while at < frame.len() {
-        let end = frame.len().min(at + MOVED_AT_A_TIME_BYTES);
-        let mut piece = TailBuf::unpooled(end - at);
-        piece.append_all(&frame.sub(at..end));
-        moved.push(piece.freeze());
-        at = end;
-        env.yield_now().await;
+    for start in (0..frame.len()).step_by(MOVED_BUFFER_BYTES) {
+        let end = frame.len().min(start + MOVED_BUFFER_BYTES);
+        let mut buffer = TailBuf::unpooled(end - start);
+        for at in (start..end).step_by(MOVED_AT_A_TIME_BYTES) {
+            buffer.append_all(&frame.sub(at..end.min(at + MOVED_AT_A_TIME_BYTES)));
+            env.yield_now().await;
+        }
+        moved.push(buffer.freeze());
     }
     moved
 }

@@ -7,7 +7,7 @@ use std::pin::Pin;
 
 use millrace_engine::{
     acl::Resource,
-    batch::{Accepted, MirroredBatches, Rejection, check_mirrored},
+    batch::{Accepted, MirroredBatches, Rejection, check_mirrored, quick_cap_bytes},
     io::{Clock, buf::Chain},
     limits::{BATCH_SHARE, DECOMPRESSED_BATCH_CAP_BYTES, QUICK_RECORDS_BYTES},
     shard::{MirrorAppend, MirrorRefusal, failure::Failure},
@@ -129,11 +129,14 @@ fn find_partition(
 
 /// The verdicts of the entries before the first one that has a large or an invalid batch.
 async fn check_quick_entries(broker: &Broker, entries: &[AppendPartition]) -> Vec<Verdict> {
-    let checks = Checks::of(broker, QUICK_RECORDS_BYTES);
+    let is_quick_and_valid = |batch: Accepted| {
+        let cap_bytes = quick_cap_bytes(&batch.header, &batch.payload, QUICK_RECORDS_BYTES);
+        Checks::of(broker, cap_bytes.unwrap_or(0)).batch(&batch).is_ok()
+    };
     let mut time_slice = TimeSlice::new(broker.shard.env());
     for (index, entry) in entries.iter().enumerate() {
         for batch in MirroredBatches::new(&entry.records) {
-            if batch.and_then(|batch| checks.batch(&batch)).is_err() {
+            if !batch.is_ok_and(is_quick_and_valid) {
                 return vec![Ok(()); index];
             }
             if time_slice.is_over() {

@@ -7,6 +7,7 @@
 //! the disk holds no receive buffer.
 
 mod backpressure;
+mod check;
 mod frame_memory;
 mod metrics;
 pub(crate) mod mirrored;
@@ -15,13 +16,10 @@ mod refused;
 mod time_slice;
 mod topic;
 
-use std::{borrow::Cow, rc::Rc, sync::Arc};
+use std::{borrow::Cow, collections::VecDeque, rc::Rc, sync::Arc};
 
 use millrace_engine::{
-    batch::{self, Accepted, Begun, Codec, Rejection, Rules},
-    config::{CompressionType, TimestampType, TopicConfig},
     io::{Clock, buf::Chain},
-    limits::{BATCH_SHARE, DECOMPRESSED_BATCH_CAP_BYTES, QUICK_RECORDS_BYTES},
     meta::{PartitionState, Topic},
     shard::{Claim, ClaimedBatch, Produced, failure::Failure, join::Join},
     types::{PartitionIndex, TopicPartition},
@@ -29,6 +27,7 @@ use millrace_engine::{
 use smallvec::SmallVec;
 
 use self::{
+    check::{Checked, Checker, Step},
     frame_memory::{FrameMemory, moved_out},
     refused::{Named, Refused},
     time_slice::TimeSlice,
@@ -52,9 +51,6 @@ use crate::{
         },
     },
 };
-
-/// From this version on a batch may be compressed with zstd (KIP-110).
-const ZSTD_SINCE: i16 = 7;
 
 /// From this version on an answer says who leads a partition that is not led here (KIP-951).
 const LEADER_HINTS_SINCE: i16 = 10;
@@ -181,7 +177,9 @@ impl Started {
     ) -> Option<Taken> {
         let taken = self.topics.len() + self.partitions.len();
         let mut time_slice = TimeSlice::new(broker.shard.env());
-        for (count, item) in request.topics.iter().skip(taken).enumerate() {
+        let mut items = request.topics.iter().skip(taken).enumerate();
+        let mut checked_ahead = VecDeque::new();
+        while let Some((count, item)) = items.next() {
             // One topic with one partition, as at the tail of a log, is a turn of its own.
             if count > 1 && time_slice.is_over() {
                 if !keeps(self.bytes) {
@@ -201,8 +199,10 @@ impl Started {
                     if !peer.unrouted_batches.is_empty() {
                         Box::pin(order::report_earlier(broker, peer, self, &data)).await;
                     }
+                    let following = || items.clone().map_while(|(_, item)| batch_of(item));
+                    let ahead = (&mut checked_ahead, following);
                     let Some(mut refused) =
-                        start_partition(broker, self, &data, memory, keeps).await
+                        start_partition(broker, self, &data, ahead, memory, keeps).await
                     else {
                         return Some(Taken::Part);
                     };
@@ -221,32 +221,41 @@ impl Started {
     }
 }
 
+fn batch_of(item: Item<'_, PartitionProduceData>) -> Option<Chain> {
+    match item {
+        Item::Partition(data) => Some(data.records),
+        Item::Topic(_) => None,
+    }
+}
+
 /// Checks one batch and hands it to its owner; what is returned was not appended. `None` is long
 /// work or a wait, to be tried again from a frame in memory of its own.
-async fn start_partition(
+///
+/// `checked_ahead` has the verdicts that are known, from this batch on. `following` gives the later
+/// batches of its topic.
+async fn start_partition<I: Iterator<Item = Chain>>(
     broker: &Broker,
     started: &Started,
     data: &PartitionProduceData,
+    (checked_ahead, following): (&mut VecDeque<Checked>, impl FnOnce() -> I),
     memory: FrameMemory,
     keeps: &impl Fn(usize) -> bool,
 ) -> Option<Option<Box<Refused>>> {
+    let checked = checked_ahead.pop_front();
     let topic = match find_partition(broker, started, data.index) {
         Ok(topic) => topic,
         Err(error) => return Some(Some(Refused::plain(error))),
     };
-    let now_ms = broker.shard.env().wall_ms();
-    let pool_bytes = broker.shard.pool().full_budget_bytes();
-    let strict = broker.config.check_records;
-    let rules = Rules { strict, ..rules_of(&topic.config, started.version, pool_bytes) };
-    let accepted = match begin(topic, &data.records, &rules, now_ms) {
-        Ok(Step::Accepted(accepted)) => Ok(accepted),
-        Ok(Step::Long(_)) if memory == FrameMemory::Shared => return None,
-        Ok(Step::Long(long)) => {
-            // Off this core. The connection's later requests wait, which keeps their order.
-            let work = move || long.finish(&rules);
-            Box::pin(backpressure::validate(broker, data.records.len(), work)).await
+    let checker = Checker::new(broker, &topic.config, started.version);
+    let (accepted, now_ms) = match checked.map_or_else(|| checker.begin(&data.records), Step::Done)
+    {
+        Step::Done(checked) => checked,
+        Step::Long(_) if memory == FrameMemory::Shared => return None,
+        Step::Long(work) => {
+            // The connection's later requests wait, which keeps their order.
+            *checked_ahead = Box::pin(checker.finish_together(work, following())).await;
+            checked_ahead.pop_front().expect("the first batch has a verdict")
         }
-        Err(rejection) => Err(rejection),
     };
     let accepted = match accepted {
         Ok(accepted) => accepted,
@@ -320,85 +329,6 @@ fn find_partition<'a>(
 /// `min.insync.replicas` says.
 fn are_enough_in_sync(state: &PartitionState, wanted: usize) -> bool {
     state.isr.len() >= state.min_isr(wanted)
-}
-
-/// What a batch still needs.
-enum Step {
-    /// Nothing.
-    Accepted(Accepted),
-    /// Work that a shard does not do on its core.
-    Long(LongWork),
-}
-
-/// The rest of a batch's check, then its recompression.
-struct LongWork {
-    begun: Begun,
-    /// The codec to end up with and its level, where the topic insists on one.
-    wanted: Option<(Codec, Option<i32>)>,
-}
-
-impl LongWork {
-    fn finish(self, rules: &Rules) -> Result<Accepted, Rejection> {
-        let accepted = self.begun.finish()?;
-        match self.wanted {
-            None => Ok(accepted),
-            Some((codec, level)) => batch::recompress(&accepted, codec, level, rules),
-        }
-    }
-}
-
-/// The part of the work on a batch that is quick.
-fn begin(topic: &Topic, records: &Chain, rules: &Rules, now_ms: i64) -> Result<Step, Rejection> {
-    let wanted = codec_of(topic.config.compression_type).map(|codec| {
-        let level = match codec {
-            Codec::Gzip => Some(topic.config.compression_gzip_level).filter(|level| *level != -1),
-            Codec::Zstd => Some(topic.config.compression_zstd_level),
-            _ => None,
-        };
-        (codec, level)
-    });
-    Ok(match batch::begin(records, rules, now_ms, QUICK_RECORDS_BYTES)? {
-        Begun::Done(accepted)
-            if wanted.is_none_or(|(codec, _)| accepted.header.codec() == Some(codec)) =>
-        {
-            Step::Accepted(accepted)
-        }
-        begun => Step::Long(LongWork { begun, wanted }),
-    })
-}
-
-/// What a batch of a topic must keep to. One that takes most of the shard's buffers, of which there
-/// are `pool_bytes`, would wait for ever, and its partition behind it.
-fn rules_of(config: &TopicConfig, version: i16, pool_bytes: usize) -> Rules {
-    let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
-    Rules {
-        compacted: config.cleanup_policy.compact,
-        timestamp_type: match config.message_timestamp_type {
-            TimestampType::CreateTime => batch::TimestampType::CreateTime,
-            TimestampType::LogAppendTime => batch::TimestampType::LogAppendTime,
-        },
-        timestamp_before_max_ms: config.message_timestamp_before_max_ms,
-        timestamp_after_max_ms: config.message_timestamp_after_max_ms,
-        max_message_bytes: config.max_message_bytes.min(pool_bytes / BATCH_SHARE),
-        segment_bytes: size(config.segment_bytes),
-        allow_zstd: version >= ZSTD_SINCE,
-        max_record_bytes: config.max_decompressed_message_bytes,
-        // No setting bounds a batch, and a few KiB could ask for 2 GiB.
-        decompressed_cap_bytes: DECOMPRESSED_BATCH_CAP_BYTES,
-        ..Rules::default()
-    }
-}
-
-/// The codec that a topic insists on; `None` keeps batches as they were sent.
-fn codec_of(wanted: CompressionType) -> Option<Codec> {
-    match wanted {
-        CompressionType::Producer => None,
-        CompressionType::Uncompressed => Some(Codec::None),
-        CompressionType::Gzip => Some(Codec::Gzip),
-        CompressionType::Snappy => Some(Codec::Snappy),
-        CompressionType::Lz4 => Some(Codec::Lz4),
-        CompressionType::Zstd => Some(Codec::Zstd),
-    }
 }
 
 impl Started {
@@ -562,9 +492,7 @@ fn answer<'a>(
 
 #[cfg(test)]
 mod tests {
-    use millrace_engine::{
-        config::BrokerConfig, limits::BUFFER_BUDGET_PER_SHARD_BYTES, types::NodeId,
-    };
+    use millrace_engine::types::NodeId;
 
     use super::*;
 
@@ -577,25 +505,5 @@ mod tests {
         assert!(are_enough_in_sync(&state, 1) && !are_enough_in_sync(&state, 2));
         state.isr.push(NodeId(2));
         assert!(are_enough_in_sync(&state, 2) && are_enough_in_sync(&state, 3));
-    }
-
-    #[test]
-    fn no_setting_lets_a_batch_grow_beyond_the_cap() {
-        let broker = BrokerConfig::default();
-        let rules = rules_of(&broker.topic_defaults, 9, BUFFER_BUDGET_PER_SHARD_BYTES);
-        assert!(rules.decompressed_cap_bytes <= DECOMPRESSED_BATCH_CAP_BYTES);
-    }
-
-    #[test]
-    fn no_setting_lets_a_batch_take_most_of_the_buffers() {
-        let mut config = TopicConfig::clone(&BrokerConfig::default().topic_defaults);
-        for pool_bytes in [4 << 20, BUFFER_BUDGET_PER_SHARD_BYTES] {
-            // The default fits into the least that may be set.
-            let least = BrokerConfig::default().topic_defaults.max_message_bytes;
-            config.max_message_bytes = least;
-            assert_eq!(rules_of(&config, 9, pool_bytes).max_message_bytes, least);
-            config.max_message_bytes = usize::MAX;
-            assert_eq!(rules_of(&config, 9, pool_bytes).max_message_bytes, pool_bytes / 2);
-        }
     }
 }

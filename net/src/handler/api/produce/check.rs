@@ -1,0 +1,183 @@
+//! Checks the batches of a request: quick ones on the shard, and the others at the compute pool.
+
+use std::collections::VecDeque;
+
+use millrace_engine::{
+    batch::{self, Accepted, Begun, Codec, Header, Rejection, Rules},
+    config::{CompressionType, TimestampType, TopicConfig},
+    io::{Clock, Spawn, buf::Chain},
+    limits::{BATCH_SHARE, DECOMPRESSED_BATCH_CAP_BYTES, QUICK_RECORDS_BYTES},
+};
+
+use super::{backpressure, time_slice::TimeSlice};
+use crate::{
+    handler::shared::{Broker, fan_out},
+    limits::{VALIDATED_TOGETHER_MAX, VALIDATION_BYTES_MIN},
+};
+
+/// From this version on a batch may be compressed with zstd (KIP-110).
+const ZSTD_SINCE: i16 = 7;
+
+/// The verdict on a batch, and the wall time in ms at which it was checked.
+pub(super) type Checked = (Result<Accepted, Rejection>, i64);
+
+/// What a batch needs after the quick part of its check.
+pub(super) enum Step {
+    Done(Checked),
+    Long(Box<LongWork>),
+}
+
+/// The rest of a batch's check, then its recompression.
+pub(super) struct LongWork {
+    begun: Begun,
+    bytes: usize,
+    rules: Rules,
+    now_ms: i64,
+    /// The codec and the level to change to.
+    wanted: Option<(Codec, Option<i32>)>,
+}
+
+impl LongWork {
+    fn finish(self) -> Checked {
+        let verdict = self.begun.finish().and_then(|accepted| match self.wanted {
+            None => Ok(accepted),
+            Some((codec, level)) => batch::recompress(&accepted, codec, level, &self.rules),
+        });
+        (verdict, self.now_ms)
+    }
+}
+
+/// Checks batches of one topic.
+pub(super) struct Checker<'a> {
+    broker: &'a Broker,
+    config: &'a TopicConfig,
+    version: i16,
+}
+
+impl<'a> Checker<'a> {
+    pub(super) fn new(broker: &'a Broker, config: &'a TopicConfig, version: i16) -> Self {
+        Self { broker, config, version }
+    }
+
+    /// Does the part of the check that is quick.
+    pub(super) fn begin(&self, records: &Chain) -> Step {
+        let now_ms = self.broker.shard.env().wall_ms();
+        let pool_bytes = self.broker.shard.pool().full_budget_bytes();
+        let strict = self.broker.config.check_records;
+        let rules = Rules { strict, ..rules_of(self.config, self.version, pool_bytes) };
+        let wanted = self.recompression(records);
+        // A batch that goes to the pool anyway is also validated there.
+        let quick_bytes = if wanted.is_some() { 0 } else { QUICK_RECORDS_BYTES };
+        match batch::begin(records, &rules, now_ms, quick_bytes) {
+            Ok(Begun::Done(accepted)) if wanted.is_none() => Step::Done((Ok(accepted), now_ms)),
+            Ok(begun) => {
+                let bytes = records.len();
+                Step::Long(Box::new(LongWork { begun, bytes, rules, now_ms, wanted }))
+            }
+            Err(rejection) => Step::Done((Err(rejection), now_ms)),
+        }
+    }
+
+    /// The topic's codec and level, if the batch has another codec.
+    fn recompression(&self, records: &Chain) -> Option<(Codec, Option<i32>)> {
+        let codec = codec_of(self.config.compression_type)?;
+        let level = match codec {
+            Codec::Gzip => Some(self.config.compression_gzip_level).filter(|level| *level != -1),
+            Codec::Zstd => Some(self.config.compression_zstd_level),
+            _ => None,
+        };
+        (Header::from_chain(records, 0)?.codec() != Some(codec)).then_some((codec, level))
+    }
+
+    /// Finishes `first` at the compute pool. If no other request waits for the pool, some of the
+    /// `following` batches are checked at the same time. Returns the verdicts in order.
+    pub(super) async fn finish_together(
+        &self,
+        first: Box<LongWork>,
+        following: impl Iterator<Item = Chain>,
+    ) -> VecDeque<Checked> {
+        let env = self.broker.shard.env();
+        let permit = backpressure::wait_for_pool(self.broker, first.bytes).await;
+        let mut steps = vec![(Step::Long(first), permit)];
+        let mut time_slice = TimeSlice::new(env);
+        for records in following.take(VALIDATED_TOGETHER_MAX - 1) {
+            // No budget covers a recompressed batch, so a request holds only one at a time.
+            if time_slice.is_over() || self.recompression(&records).is_some() {
+                break;
+            }
+            let bytes = records.len().max(VALIDATION_BYTES_MIN);
+            let Some(permit) = self.broker.long_frames.try_acquire(bytes) else { break };
+            steps.push((self.begin(&records), permit));
+        }
+        let checks = steps.into_iter().map(async |(step, permit)| {
+            let checked = match step {
+                Step::Done(checked) => checked,
+                Step::Long(work) => env.run_long(move || work.finish()).await,
+            };
+            drop(permit);
+            checked
+        });
+        fan_out::in_order(checks, VALIDATED_TOGETHER_MAX).await.into()
+    }
+}
+
+/// What a batch of a topic must keep to. One that takes most of the shard's buffers, of which there
+/// are `pool_bytes`, would wait for ever, and its partition behind it.
+fn rules_of(config: &TopicConfig, version: i16, pool_bytes: usize) -> Rules {
+    let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+    Rules {
+        compacted: config.cleanup_policy.compact,
+        timestamp_type: match config.message_timestamp_type {
+            TimestampType::CreateTime => batch::TimestampType::CreateTime,
+            TimestampType::LogAppendTime => batch::TimestampType::LogAppendTime,
+        },
+        timestamp_before_max_ms: config.message_timestamp_before_max_ms,
+        timestamp_after_max_ms: config.message_timestamp_after_max_ms,
+        max_message_bytes: config.max_message_bytes.min(pool_bytes / BATCH_SHARE),
+        segment_bytes: size(config.segment_bytes),
+        allow_zstd: version >= ZSTD_SINCE,
+        max_record_bytes: config.max_decompressed_message_bytes,
+        // No setting bounds a batch, and a few KiB could ask for 2 GiB.
+        decompressed_cap_bytes: DECOMPRESSED_BATCH_CAP_BYTES,
+        ..Rules::default()
+    }
+}
+
+/// The codec that a topic insists on; `None` keeps batches as they were sent.
+fn codec_of(wanted: CompressionType) -> Option<Codec> {
+    match wanted {
+        CompressionType::Producer => None,
+        CompressionType::Uncompressed => Some(Codec::None),
+        CompressionType::Gzip => Some(Codec::Gzip),
+        CompressionType::Snappy => Some(Codec::Snappy),
+        CompressionType::Lz4 => Some(Codec::Lz4),
+        CompressionType::Zstd => Some(Codec::Zstd),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use millrace_engine::{config::BrokerConfig, limits::BUFFER_BUDGET_PER_SHARD_BYTES};
+
+    use super::*;
+
+    #[test]
+    fn no_setting_lets_a_batch_grow_beyond_the_cap() {
+        let broker = BrokerConfig::default();
+        let rules = rules_of(&broker.topic_defaults, 9, BUFFER_BUDGET_PER_SHARD_BYTES);
+        assert!(rules.decompressed_cap_bytes <= DECOMPRESSED_BATCH_CAP_BYTES);
+    }
+
+    #[test]
+    fn no_setting_lets_a_batch_take_most_of_the_buffers() {
+        let mut config = TopicConfig::clone(&BrokerConfig::default().topic_defaults);
+        for pool_bytes in [4 << 20, BUFFER_BUDGET_PER_SHARD_BYTES] {
+            // The default fits into the least that may be set.
+            let least = BrokerConfig::default().topic_defaults.max_message_bytes;
+            config.max_message_bytes = least;
+            assert_eq!(rules_of(&config, 9, pool_bytes).max_message_bytes, least);
+            config.max_message_bytes = usize::MAX;
+            assert_eq!(rules_of(&config, 9, pool_bytes).max_message_bytes, pool_bytes / 2);
+        }
+    }
+}
