@@ -462,7 +462,7 @@ pub const PEER_REFUSED_PAUSE: Duration = Duration::from_millis(500);
 /// The largest buffer for encrypted or decrypted bytes.
 pub const TLS_BUFFER_BYTES: usize = 64 << 10;
 
-/// The bytes that a connection encrypts before it sends them: 15 records, which fit four buffers.
+/// The bytes that a connection encrypts before it sends them. Their records fit four buffers.
 pub const TLS_SEND_BYTES: usize = 240 << 10;
 
 /// The longest SASL session that a client is told, in ms. Clients convert it to nanoseconds.

@@ -9,6 +9,7 @@
 
 mod budget;
 mod chain;
+mod fill;
 mod memory;
 mod prefault;
 

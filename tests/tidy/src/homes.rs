@@ -206,6 +206,7 @@ const SMALLVEC: &[&str] = &[
     "engine/src/shard/",
     "net/src/handler/api/fetch",
     "net/src/handler/api/produce/mod.rs",
+    "net/src/security/tls/session.rs",
     "net/src/session/",
 ];
 

@@ -4,22 +4,31 @@
 
 use std::{
     fmt,
-    io::{self, IoSlice, Read, Write},
+    io::{self, Read, Write},
     net::TcpStream,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError},
     time::Instant,
 };
 
-use millrace_engine::io::buf::{Chain, Slice};
+use millrace_engine::io::buf::{Chain, Pool};
 
 use super::set_read_deadline;
 use crate::{
     client::error::{ClientError, Kind, Result},
-    security::tls::Session,
+    security::tls::{ChainBuilder, Session},
 };
 
-/// The ciphertext that one read takes from the socket: four full records.
-const READ_BYTES: usize = 66 << 10;
+/// The largest buffer for encrypted or decrypted bytes.
+const BUFFER_BYTES: usize = 256 << 10;
+
+/// One full record, with any overhead.
+const RECORD_BYTES: usize = 17 << 10;
+
+/// The most that one read takes from the socket. With a record that has begun, it fits a buffer.
+const READ_BYTES_MAX: usize = BUFFER_BYTES - RECORD_BYTES;
+
+/// All links reuse these buffers, because fresh pages cost more than the cipher.
+static BUFFERS: LazyLock<Pool> = LazyLock::new(|| Pool::new(64 << 20));
 
 #[derive(Clone)]
 struct SharedSession(Arc<Mutex<Session>>);
@@ -69,7 +78,7 @@ pub(super) fn handshake(
     while session.lock().is_handshaking() {
         let sent = flush(stream).and_then(|()| set_read_deadline(stream, Some(deadline)));
         sent.map_err(|error| ClientError::from_io(address, &error))?;
-        if let Err(error) = decryptor.read_once(stream) {
+        if let Err(error) = decryptor.read_once(stream, 0) {
             // The alert tells the broker why.
             let _may_be_closed = flush(stream);
             return Err(error.if_dropped("check that this is a TLS listener for clients"));
@@ -81,22 +90,17 @@ pub(super) fn handshake(
 impl Encryptor {
     /// Returns the records for `frame`, which must be sent in the order of these calls.
     pub(super) fn encrypt(&self, frame: &Chain) -> Result<Chain> {
-        let pieces: Vec<_> = frame.slices().iter().map(|slice| IoSlice::new(slice)).collect();
-        let mut records = Chain::new();
-        let sent = self.session.lock().send(&pieces, |bytes| records.push(Slice::copy_of(bytes)));
-        sent.map_err(|cause| ClientError::new(Kind::Unreachable, cause))?;
-        Ok(records)
+        let records = self.session.lock().encrypt(frame, ChainBuilder::new(&BUFFERS, BUFFER_BYTES));
+        records.map_err(|cause| ClientError::new(Kind::Unreachable, cause))
     }
 }
 
 impl Decryptor {
     /// Appends the content of the records that `ciphertext` completes to `plain`.
     pub(in crate::client) fn decrypt(&self, ciphertext: &[u8], plain: &mut Chain) -> Result<()> {
-        // One buffer for all records, because each buffer takes at least a page.
-        let mut content = Vec::with_capacity(ciphertext.len());
-        let received =
-            self.session.lock().receive(ciphertext, |bytes| content.extend_from_slice(bytes));
-        plain.push(Slice::copy_of(&content));
+        let mut content = ChainBuilder::new(&BUFFERS, BUFFER_BYTES);
+        let received = self.session.lock().decrypt(ciphertext, &mut content);
+        content.finish().slices().iter().for_each(|slice| plain.push(slice.clone()));
         received.map_err(|cause| {
             let address = &self.address;
             if self.is_accepted {
@@ -113,7 +117,7 @@ impl Decryptor {
     /// Reads from `stream` until there are `length` decrypted bytes, and takes them.
     pub(super) fn take(&mut self, stream: &mut TcpStream, length: usize) -> Result<Chain> {
         while self.unread.len() < length {
-            self.read_once(stream)?;
+            self.read_once(stream, length - self.unread.len())?;
         }
         self.is_accepted = true;
         let taken = self.unread.sub(0..length);
@@ -121,8 +125,9 @@ impl Decryptor {
         Ok(taken)
     }
 
-    fn read_once(&mut self, stream: &mut TcpStream) -> Result<()> {
-        self.ciphertext.resize(READ_BYTES, 0);
+    fn read_once(&mut self, stream: &mut TcpStream, missing_bytes: usize) -> Result<()> {
+        let wanted = (missing_bytes + RECORD_BYTES).min(READ_BYTES_MAX);
+        self.ciphertext.resize(self.ciphertext.len().max(wanted), 0);
         let count = match stream.read(&mut self.ciphertext) {
             Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),

@@ -1,7 +1,11 @@
 //! TLS with rustls: a `Context` holds the current certificates and starts [`Session`]s.
 
 mod config;
+mod handshake;
 mod https;
+mod keys;
+mod output;
+mod records;
 mod session;
 mod transport;
 mod trust;
@@ -20,7 +24,7 @@ pub(super) use self::{
     config::{ClientAuth, Role, checks_host},
     session::server_name,
 };
-pub(crate) use self::{https::Https, transport::Transport};
+pub(crate) use self::{https::Https, output::ChainBuilder, transport::Transport};
 use super::{
     Result, Settings,
     certificate::Certificate,
