@@ -21,7 +21,7 @@ use flate2::{
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use zstd::zstd_safe::{self, DCtx, zstd_sys::ZSTD_ErrorCode};
 
-use super::{header::Codec, lz4, snappy};
+use super::{estimate::zstd_frame_bytes, header::Codec, lz4, snappy};
 
 /// The smallest first guess at the size of the output, in bytes.
 pub(super) const FIRST_GUESS_BYTES: usize = 16 << 10;
@@ -235,7 +235,7 @@ fn decompress_zstd_with(
 ) -> Result<usize, CodecError> {
     let malformed = CodecError::Malformed(Codec::Zstd);
     let likely = input.len().saturating_mul(RATIO_GUESS);
-    let likely = declared_zstd_bytes(input).map_or(likely, |declared| declared.min(likely));
+    let likely = zstd_frame_bytes(input).map_or(likely, |estimate| estimate.min(likely));
     let mut guess = likely.max(FIRST_GUESS_BYTES).max(out.len()).min(cap_bytes);
     loop {
         if out.len() < guess {

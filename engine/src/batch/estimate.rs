@@ -1,7 +1,7 @@
 //! Predicts from a codec's framing whether a batch is quick to validate, so that a shard does not
 //! start work that it must give up.
 //!
-//! A prediction only selects the thread. The decoders enforce their caps whatever it says.
+//! A prediction only selects the thread and a first buffer. The decoders always enforce their caps.
 
 use super::{
     header::{Codec, Header},
@@ -23,7 +23,7 @@ pub fn quick_cap_bytes(header: &Header, payload: &Chain, quick_bytes: usize) -> 
     let (speed, estimate): (usize, fn(&Chain) -> Option<usize>) = match header.codec() {
         None | Some(Codec::None) => return Some(quick_bytes),
         Some(Codec::Gzip) => (1, gzip_bytes),
-        Some(Codec::Zstd) => (2, zstd_bytes),
+        Some(Codec::Zstd) => (2, |payload| zstd_bytes(|at| peek(payload, at))),
         Some(Codec::Snappy) => (2, snappy_bytes),
         Some(Codec::Lz4) => (4, lz4_bytes),
     };
@@ -81,19 +81,27 @@ fn lz4_bytes(payload: &Chain) -> Option<usize> {
     Some(sum_blocks(first, |at| frame.estimate_block(u32::from_le_bytes(peek(payload, at)?))))
 }
 
+/// A high guess at the decompressed size of the Zstandard frame at the start of `input`.
+pub(super) fn zstd_frame_bytes(input: &[u8]) -> Option<usize> {
+    zstd_bytes(|at| {
+        let rest = input.get(at..).filter(|rest| !rest.is_empty())?;
+        Some(std::array::from_fn(|index| rest.get(index).copied().unwrap_or(0)))
+    })
+}
+
 /// The size that the first frame declares (RFC 8878, 3.1.1). The Java producer declares none, so
-/// each of its compressed blocks counts as full.
-fn zstd_bytes(payload: &Chain) -> Option<usize> {
+/// each of its compressed blocks counts as full. `peek` reads as much as the longest header has.
+fn zstd_bytes(peek: impl Fn(usize) -> Option<[u8; 18]>) -> Option<usize> {
     /// The magic number, the flags and the window, without a size or a dictionary.
     const SHORT_HEADER_BYTES: usize = 6;
     const RAW: u32 = 0;
     const REPEATED_BYTE: u32 = 1;
-    if let Some(declared) = super::compress::declared_zstd_bytes(&peek::<18>(payload, 0)?) {
+    if let Some(declared) = super::compress::declared_zstd_bytes(&peek(0)?) {
         return Some(declared);
     }
     let mut has_ended = false;
     Some(sum_blocks(SHORT_HEADER_BYTES, |at| {
-        let [low, middle, high] = peek(payload, at).filter(|_| !has_ended)?;
+        let [low, middle, high, ..] = peek(at).filter(|_| !has_ended)?;
         let word = u32::from_le_bytes([low, middle, high, 0]);
         has_ended = word & 1 == 1;
         let size = (word >> 3) as usize;

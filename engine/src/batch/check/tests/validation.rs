@@ -149,6 +149,16 @@ fn a_large_batch_is_not_decompressed_on_the_shard_and_reuses_memory() {
 }
 
 #[test]
+fn a_zstd_frame_without_a_size_gets_memory_for_its_blocks_only() {
+    let noise = |seed| twox_hash::XxHash32::oneshot(seed, b"").to_le_bytes();
+    let text: Vec<u8> = (0..75_000).flat_map(noise).collect();
+    let frame = zstd::encode_all(text.as_slice(), 1).expect("compresses");
+    let mut out = Vec::new();
+    decompress(Codec::Zstd, &frame, 64 << 20, &mut out).expect("valid");
+    assert!(out == text && out.capacity() <= 384 << 10, "{}", out.capacity());
+}
+
+#[test]
 fn an_earlier_batch_neither_completes_a_truncated_one_nor_raises_the_cap() {
     let plain = compressible(30);
     let records = &plain[HEADER_BYTES..];
