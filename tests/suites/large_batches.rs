@@ -12,7 +12,7 @@ use millrace_tests::{
     broker::{Broker, Options},
     kernel::Signal,
     speed,
-    wire::{self, ApiKey, Connection, Reader},
+    wire::{self, ApiKey, Connection, Reader, Writer},
 };
 
 /// A bound on timestamps, which makes the broker look at records; none of ours breaks it.
@@ -150,6 +150,60 @@ fn a_refused_batch_is_answered_whatever_its_size() {
         send(&mut link, &batch);
         assert_eq!(answer(&mut link).expect("it is answered"), (error, -1));
     }
+}
+
+/// Large batches are checked several at a time, and may finish in any order.
+#[test]
+fn each_batch_of_a_request_keeps_its_place_and_its_own_verdict() {
+    const UNKNOWN_PARTITION: i16 = 3;
+    let batch = |codec, records, timestamp_ms| {
+        let (mut builder, mut batch) = (BatchBuilder::new(), Vec::new());
+        let record = NewRecord { timestamp_ms, value: Some(&[7; 10_000]), ..NewRecord::default() };
+        (0..records).for_each(|_| _ = builder.push(&record).expect("fits"));
+        let options = BatchOptions { codec, ..BatchOptions::default() };
+        builder.finish(&options, &mut batch).expect("builds");
+        (batch, records)
+    };
+    let kinds = [
+        (0, batch(Codec::None, 1, 1), 0),
+        (0, batch(Codec::Gzip, 90, 1), 0),
+        (9, batch(Codec::Zstd, 31, 1), UNKNOWN_PARTITION),
+        (0, batch(Codec::Lz4, 32, 1), 0),
+        (0, batch(Codec::Zstd, 33, i64::MAX), INVALID_TIMESTAMP),
+        (0, batch(Codec::Zstd, 2, 1), 0),
+        (0, batch(Codec::Snappy, 34, 1), 0),
+    ];
+    let (topics, entries) = (["small", "looked-at"], kinds.iter().cycle().take(21));
+    let mut body = Writer::default();
+    body.i16(-1).i16(-1).i32(120_000).i32(2);
+    for topic in topics {
+        body.string(topic).i32(21);
+        for (partition, (batch, _), _) in entries.clone() {
+            body.i32(*partition).i32(batch.len().try_into().expect("small")).bytes.extend(batch);
+        }
+    }
+    let broker = broker(&[("compression.type", "zstd")]);
+    let mut link = Connection::open(broker.address()).expect("it answers");
+    link.send(ApiKey::Produce, 7, &body.bytes).expect("the broker reads");
+    let (_, response) = link.receive().expect("a response");
+    let compare = |mut response: Reader<'_>| {
+        assert_eq!(response.i32()?, 2);
+        for topic in topics {
+            let (_name, _count, mut end) = (response.string()?, response.i32()?, 0);
+            for (partition, (_, records), error) in entries.clone() {
+                let expected = (*partition, *error, if *error == 0 { end } else { -1 });
+                assert_eq!(
+                    (response.i32()?, response.i16()?, response.i64()?),
+                    expected,
+                    "{topic}"
+                );
+                let (_append_time, _log_start) = (response.i64()?, response.i64()?);
+                end += if *error == 0 { *records } else { 0_i64 };
+            }
+        }
+        io::Result::Ok(())
+    };
+    compare(Reader::new(&response)).expect("a whole response");
 }
 
 #[test]
