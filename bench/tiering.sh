@@ -164,4 +164,4 @@ table=$out/runs.tsv
   row join_ratio "$(judged_medians "$table" value join_{large,small}_ms 'at most 1.2')"
 } | tee "$out/ratios.tsv"
 echo "$(date -uIs): $SECONDS s, $runs runs, $delay_ms ms per request, 1 and $large_gib GiB, $("$millrace" --version)," \
-  "SeaweedFS $("$weed" version | awk 'NR == 1 { print $3 }'), $(nproc) cores" | tee "$out/manifest.txt"
+  "SeaweedFS $("$weed" version 2> /dev/null | awk 'NR == 1 { print $3 }'), $(nproc) cores" | tee "$out/manifest.txt"
