@@ -28,7 +28,7 @@ plan settings 100 millrace bench sweep --out OUT --rate 20000 --linger-ms 0 --co
 plan write-path 570 DURATION=3 TWELVE_DURATION=10 KEYED_DURATION=10 \
   write-path.sh OUT one twelve replicated keyed light producers
 plan producer-settings 360 PREHEAT=30 WARMUP=5 DURATION=5 \
-  producer-settings.sh OUT --quick --no-maximum
+  producer-settings.sh OUT --quick --no-maximum --confirm-duration 0
 plan fetch-cost 100 RUNS=3 DURATION=3 fetch-cost.sh OUT shards
 plan queue 120 RUNS=3 PREHEAT=30 RECORDS=500000 queue.sh OUT
 plan mirror 150 RUNS=3 PREHEAT=30 RECORDS=400000 mirror.sh OUT

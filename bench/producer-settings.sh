@@ -3,7 +3,7 @@
 #
 # Runs `millrace bench tune` on Millrace and Apache Kafka, and then Kafka's own ProducerPerformance with
 # each recommended producer.properties. It fails if settings that were said to keep the limit exceed it
-# there. FLAGs go to `bench tune`. It takes about 17 minutes, and `--quick` shortens it.
+# there. FLAGs go to `bench tune`. It takes about 24 minutes, and `--quick` shortens it.
 #
 # It needs `millrace` on the PATH, Java 17, Maven, jq and taskset. OUT gets the report, the properties
 # and confirmed.tsv. If chromium is installed, it also gets tune.png, the top of the report.

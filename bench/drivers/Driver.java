@@ -17,6 +17,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Properties;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.ToDoubleFunction;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -30,7 +31,6 @@ import org.apache.kafka.common.Metric;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
-import org.apache.kafka.common.utils.internals.AppInfoParser;
 
 /** Apache Kafka's Java client as a driver of `millrace bench`; README.md has the protocol. */
 public final class Driver {
@@ -56,7 +56,9 @@ public final class Driver {
     public static void main(String[] arguments) throws IOException {
         String secret = line(System.in);
         var listener = new ServerSocket(0, 4096, InetAddress.getByName("127.0.0.1"));
-        System.out.println(listener.getLocalPort() + " kafka-clients " + AppInfoParser.getVersion());
+        var build = new Properties();
+        build.load(KafkaProducer.class.getResourceAsStream("/kafka/kafka-version.properties"));
+        System.out.println(listener.getLocalPort() + " kafka-clients " + build.getProperty("version"));
         new Thread(Driver::endWithRunner).start();
         while (true) {
             Socket socket = listener.accept();

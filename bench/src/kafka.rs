@@ -21,6 +21,9 @@ const CLUSTER_ID: &str = "bWlsbHJhY2UtY29tcGFyZQ";
 /// The version that `bench/kafka/pom.xml` names.
 pub const VERSION: &str = "4.4.0";
 
+/// The arguments with which Maven copies the jars of a `pom.xml`.
+const FETCH: [&str; 4] = ["-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=lib"];
+
 /// Garbage collection as in Kafka's own start script.
 const COLLECTOR: [&str; 4] = [
     "-XX:+UseG1GC",
@@ -45,12 +48,20 @@ impl Installation {
             Some(lib) => std::path::absolute(lib)?,
             None => {
                 let pom = [("pom.xml", include_str!("../kafka/pom.xml"))];
-                let fetch = ["-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=lib"];
                 let name = format!("kafka-{VERSION}");
-                cache::made(&name, &pom, Command::new("mvn").args(fetch))?.join("lib")
+                cache::made(&name, &pom, Command::new("mvn").args(FETCH))?.join("lib")
             }
         };
         Ok(Self { class_path: lib.join("*").into(), lib }.with_classes(&logging))
+    }
+
+    /// Only the jars of this `version` of the client, fetched once with Maven.
+    pub(crate) fn fetch_client(version: &str) -> io::Result<Self> {
+        let pom = [("pom.xml", include_str!("../drivers/java-client.xml"))];
+        let mut maven = Command::new("mvn");
+        maven.args(FETCH).arg(format!("-Dclient.version={version}"));
+        let lib = cache::made(&format!("kafka-clients-{version}"), &pom, &mut maven)?.join("lib");
+        Ok(Self { class_path: lib.join("*").into(), lib })
     }
 
     /// The same with the classes and resources in `folder` in front.

@@ -65,7 +65,7 @@ fn tune_confirms_and_prints_settings_for_each_acks() {
     let bench = Bench::start();
     let flags = "tune --quick --rate=100 --percentile=50 --max-latency-ms=600000 --no-maximum \
                  --repetitions=1 --vary=acks=all,0 --vary=linger.ms=0,5 --batch-size=32k \
-                 --compression-type=lz4 --partitions=1";
+                 --compression-type=lz4 --partitions=1 --confirm-duration=0";
     let (result, output) = bench_on(&bench, flags);
     let best = &result.advice.as_ref().expect("it ran to its end").recommendations;
     assert_eq!(best.iter().map(|it| &*it.acks).collect::<Vec<_>>(), ["all", "0"]);
@@ -101,7 +101,8 @@ fn tune_confirms_and_prints_settings_for_each_acks() {
 fn tune_explores_only_the_acks_that_it_can_run_and_judge() {
     let bench = Bench::start();
     let tune = "tune --quick --rate=100 --percentile=50 --max-latency-ms=600000 --no-maximum \
-                --repetitions=1 --linger-ms=0 --batch-size=32k --compression-type=none";
+                --repetitions=1 --linger-ms=0 --batch-size=32k --compression-type=none \
+                --confirm-duration=0";
     let (result, _) = bench_on(&bench, &format!("{tune} --vary=enable.idempotence=true"));
     assert!(result.targets.iter().all(|it| it.client["enable.idempotence"] == "true"));
     assert!(result.notices.iter().any(|it| it.starts_with("only acks=all is explored")));

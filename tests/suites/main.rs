@@ -3,6 +3,7 @@
 mod acls;
 mod address_space;
 mod admin_turns;
+mod bench_advice;
 mod bench_backlog;
 mod bench_faults;
 mod bench_files;

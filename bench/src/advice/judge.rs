@@ -1,7 +1,7 @@
 //! How the points of an exploration or a sweep compare, and when two of them tie.
 
 use crate::{
-    result::{Fit, Preference, Question, RepetitionFigures, TargetFigures},
+    result::{Fit, Latency, Preference, Question, RepetitionFigures, TargetFigures},
     spread::Spread,
 };
 
@@ -10,6 +10,9 @@ const ROOMY: f64 = 0.8;
 
 /// Medians that differ by less than this factor tie, however steady the repetitions are.
 const SAME: f64 = 1.05;
+
+/// Other settings replace the present ones only if they cost at most this share of them.
+const WORTHWHILE: f64 = 0.9;
 
 pub fn settings_of(point: &TargetFigures) -> &[String] {
     point.point.as_ref().map_or(&[], |it| &it.settings)
@@ -30,7 +33,13 @@ pub fn is_end_to_end(point: &TargetFigures) -> bool {
     acks_of(point) == "0" && point.end_to_end_latency_us.is_some()
 }
 
-/// The latency by which it is judged, over its repetitions. In a sweep that is p99.
+/// The latency by which it is judged.
+pub fn latency(point: &TargetFigures) -> &Latency {
+    let end_to_end = point.end_to_end_latency_us.as_ref().filter(|_| is_end_to_end(point));
+    end_to_end.unwrap_or(&point.ack_latency_us)
+}
+
+/// The percentile by which it is judged, over its repetitions. In a sweep that is p99.
 pub fn latency_us(point: &TargetFigures) -> Spread {
     let p99 = |it: &RepetitionFigures| {
         if is_end_to_end(point) { it.end_to_end_p99_us } else { it.ack_p99_us }
@@ -40,8 +49,7 @@ pub fn latency_us(point: &TargetFigures) -> Spread {
         .iter()
         .filter_map(|it| it.judged_latency_us.or_else(|| p99(it)))
         .collect();
-    let end_to_end = point.end_to_end_latency_us.as_ref().filter(|_| is_end_to_end(point));
-    let whole = end_to_end.unwrap_or(&point.ack_latency_us).p99.filter(|_| each.is_empty());
+    let whole = latency(point).p99.filter(|_| each.is_empty());
     Spread::of(each.into_iter().chain(whole))
 }
 
@@ -90,6 +98,23 @@ fn cost(point: &TargetFigures, question: Question) -> Spread {
         }
         _ => latency_us(point),
     }
+}
+
+/// Whether `other` is so much better than `present` that a change pays.
+pub fn is_worth_a_change(
+    other: &TargetFigures,
+    present: &TargetFigures,
+    question: Question,
+) -> bool {
+    let [new, old] = [other, present].map(|it| (fit(it, question), !it.valid));
+    let [after, before] = [other, present].map(|it| cost(it, question));
+    new < old || new == old && !is_tie(after, before) && after.median <= before.median * WORTHWHILE
+}
+
+/// Whether it fell behind the rate and missed the limit every time. A long run of such settings
+/// would only pile up records.
+pub fn is_hopeless(point: &TargetFigures, question: Question) -> bool {
+    !point.valid && latency_us(point).lowest > question.max_latency_ms * 1e3
 }
 
 /// The points from best to worst. An unknown figure is the worst.

@@ -1,26 +1,32 @@
 //! Which producer settings to use: what to measure next, and which settings win.
 //!
 //! Knows only figures, and gets its loads from a callback. It screens all combinations once,
-//! changes one setting of the best at a time, and then measures the finalists again. A
-//! recommendation rests only on these last loads, because the best of many single loads is partly
-//! the luckiest.
+//! changes one setting of the best at a time, and then measures the finalists beside the present
+//! settings. The best of many short loads is partly the luckiest, so only a continuous run of the
+//! winner confirms it.
 
 pub mod growth;
 pub mod judge;
 mod properties;
+mod stalls;
 
 use judge::{acks_of, latency_us, ranked, settings_of, target_of};
 use millrace_net::client::error::Result;
-pub use properties::write_properties;
+pub use properties::{client_name, write_properties};
 
 use crate::{
     result::{Advice, Fit, Phase, Question, Recommendation, TargetFigures},
     scenario::Axis,
 };
 
-/// The places of `acks` and `compression.type` among the axes and the settings.
+/// The places of the settings that every exploration has, among the axes and in a trial.
 const ACKS: usize = 0;
+const BATCH: usize = 1;
+const LINGER: usize = 2;
 const CODEC: usize = 3;
+
+/// A `batch.size` of this many mean batches is not what closes them.
+const UNFILLED: f64 = 2.0;
 
 /// How many settings are confirmed for each target and `acks`, at least.
 const FINALISTS: usize = 2;
@@ -35,16 +41,73 @@ pub struct Trial {
 /// Measures trials, and adds a point for each that it completes.
 pub type Measure<'m> = &'m mut dyn FnMut(Phase, &[Trial], &mut Vec<TargetFigures>) -> Result<()>;
 
-/// About how many points each phase has on one target.
-pub fn expected_points(axes: &[Axis], question: Question) -> [(Phase, usize); 4] {
-    let (grid, levels) = (grid(axes).len(), axes[ACKS].1.len());
-    let changes = 1 + axes.iter().map(|it| it.1.len() - 1).sum::<usize>();
-    [
-        (Phase::Screening, grid),
-        (Phase::Effect, changes),
-        (Phase::Confirmation, levels * FINALISTS.min(grid / levels * axes[CODEC].1.len())),
-        (Phase::Maximum, if question.no_maximum { 0 } else { changes + levels - 1 }),
-    ]
+/// What is explored.
+pub struct Search {
+    pub axes: Vec<Axis>,
+    pub question: Question,
+    /// The user's present settings, in the order of the axes.
+    pub present: Vec<String>,
+    /// Whether the present settings may be recommended.
+    pub may_keep: bool,
+    /// The values of `batch.size` that replace one which does not fill, the preferred first.
+    pub batch_sizes: Vec<usize>,
+}
+
+impl Search {
+    /// About how many points each phase has on one target.
+    pub fn expected_points(&self) -> [(Phase, usize); 6] {
+        let Self { axes, question, .. } = self;
+        let (grid, levels) = (grid(axes).len(), axes[ACKS].1.len());
+        let changes = 1 + axes.iter().map(|it| it.1.len() - 1).sum::<usize>();
+        let finalists = (FINALISTS + 1).min(grid / levels * axes[CODEC].1.len());
+        let confirmed = axes[ACKS].1.iter().filter(|it| self.confirms(it)).count();
+        [
+            (Phase::Screening, grid),
+            (Phase::Effect, changes),
+            (Phase::Confirmation, levels * finalists),
+            (Phase::Price, self.priced().len()),
+            (Phase::Continuous, confirmed * finalists.min(2)),
+            (Phase::Maximum, if question.no_maximum { 0 } else { changes + levels - 1 }),
+        ]
+    }
+
+    /// The present settings with another `acks`.
+    pub fn present_with(&self, acks: &str) -> Vec<String> {
+        [&[format!("acks={acks}")], &self.present[ACKS + 1..]].concat()
+    }
+
+    /// Whether `acks` gets a continuous run, which the safest and the present one do.
+    fn confirms(&self, acks: &str) -> bool {
+        self.question.confirm_duration_s > 0
+            && (acks == self.axes[ACKS].1[0] || self.present_with(acks) == self.present)
+    }
+
+    /// Settings that differ only in `acks`. Lingering would hide the difference, and only
+    /// `acks=all` could have idempotence.
+    fn priced(&self) -> Vec<Vec<String>> {
+        let row = |acks: &String| {
+            let mut row = self.present_with(acks)[..=CODEC].to_vec();
+            "linger.ms=0".clone_into(&mut row[LINGER]);
+            row.push("enable.idempotence=false".to_owned());
+            row
+        };
+        let levels = &self.axes[ACKS].1;
+        levels.iter().filter(|_| levels.len() > 1).map(row).collect()
+    }
+
+    /// The settings of `point`. If its batches did not fill, only chance favoured its `batch.size`,
+    /// so it gets the preferred one that is large enough.
+    fn with_fitting_batch(&self, point: &TargetFigures) -> Vec<String> {
+        let mut row = settings_of(point).to_vec();
+        let Some(batches) = &point.stored_batches else { return row };
+        let enough = UNFILLED * batches.bytes / batches.stored_ratio.min(1.0);
+        let own = row[BATCH].rsplit('=').next().and_then(|it| it.parse::<f64>().ok());
+        let size = self.batch_sizes.iter().find(|it| **it as f64 >= enough);
+        if let Some(size) = size.filter(|_| own >= Some(enough)) {
+            row[BATCH] = format!("batch.size={size}");
+        }
+        row
+    }
 }
 
 /// Every combination of values, with only the first codec. `acks` changes fastest, so that a slow
@@ -72,33 +135,32 @@ fn changes(axes: &[Axis], base: &[String]) -> Vec<Vec<String>> {
 }
 
 struct Exploration<'e> {
-    axes: &'e [Axis],
+    search: &'e Search,
     targets: &'e [&'e str],
     points: &'e mut Vec<TargetFigures>,
     measure: Measure<'e>,
     advice: Advice,
 }
 
-/// Explores `axes` on all `targets`. Returns the advice so far, and the error that ended it early.
+/// Explores all `targets`. Returns the advice so far, and the error that ended it early.
 pub fn explore<'e>(
-    axes: &'e [Axis],
-    question: Question,
+    search: &'e Search,
     targets: &'e [&'e str],
     points: &'e mut Vec<TargetFigures>,
     measure: Measure<'e>,
 ) -> (Advice, Result<()>) {
-    let advice = Advice { question, ..Advice::default() };
-    let mut exploration = Exploration { axes, targets, points, measure, advice };
+    let advice = Advice { question: search.question, ..Advice::default() };
+    let mut exploration = Exploration { search, targets, points, measure, advice };
     let outcome = exploration.run();
     (exploration.advice, outcome)
 }
 
-impl Exploration<'_> {
+impl<'e> Exploration<'e> {
     fn run(&mut self) -> Result<()> {
-        self.measure(Phase::Screening, &self.everywhere(grid(self.axes)))?;
-        let best = self.candidates(0, &self.axes[ACKS].1[0]);
+        self.measure(Phase::Screening, &self.everywhere(grid(&self.search.axes)))?;
+        let best = self.candidates(0, &self.search.axes[ACKS].1[0]);
         self.advice.base = best.first().map(|it| settings_of(it).to_vec()).unwrap_or_default();
-        let changes = self.everywhere(changes(self.axes, &self.advice.base));
+        let changes = self.everywhere(changes(&self.search.axes, &self.advice.base));
         self.measure(Phase::Effect, &changes)?;
         let finalists: Vec<Trial> =
             self.levels().flat_map(|(at, acks)| self.finalists(at, acks)).collect();
@@ -108,6 +170,11 @@ impl Exploration<'_> {
             self.levels().filter_map(|(at, acks)| self.last_resort(at, acks)).collect();
         self.measure(Phase::Confirmation, &fastest)?;
         self.recommend();
+        self.measure(Phase::Price, &self.everywhere(self.search.priced()))?;
+        let search = self.search;
+        for (target, acks) in self.levels().filter(|it| search.confirms(it.1)) {
+            self.confirm(target, acks)?;
+        }
         if self.advice.question.no_maximum {
             return Ok(());
         }
@@ -116,6 +183,27 @@ impl Exploration<'_> {
             winners.map(|((target, _), best)| Trial { target, settings: best.settings.clone() });
         let others: Vec<Trial> = winners.filter(|it| !changes.contains(it)).collect();
         self.measure(Phase::Maximum, &[changes, others].concat())
+    }
+
+    /// Runs the winner and the present settings continuously. If both miss the limit, the fastest
+    /// finalist gets its turn.
+    fn confirm(&mut self, target: usize, acks: &str) -> Result<()> {
+        let question = self.advice.question;
+        let mut finalists = self.of(Phase::Confirmation, target, acks);
+        finalists.retain(|it| !judge::is_hopeless(it, question));
+        let Some((best, _)) = self.winner(finalists.clone()) else { return Ok(()) };
+        let present = finalists.iter().copied().find(|it| self.is_present(it));
+        let trial = |it: &TargetFigures| Trial { target, settings: settings_of(it).to_vec() };
+        let mut trials: Vec<Trial> = [best].into_iter().chain(present).map(trial).collect();
+        trials.dedup();
+        let reserve = fastest(finalists).map(trial).filter(|it| !trials.contains(it));
+        let mut outcome = self.measure(Phase::Continuous, &trials);
+        let runs = self.of(Phase::Continuous, target, acks);
+        if outcome.is_ok() && runs.iter().all(|it| judge::fit(it, question) == Fit::Misses) {
+            outcome = self.measure(Phase::Continuous, reserve.as_slice());
+        }
+        self.recommend();
+        outcome
     }
 
     fn measure(&mut self, phase: Phase, trials: &[Trial]) -> Result<()> {
@@ -132,8 +220,8 @@ impl Exploration<'_> {
     }
 
     /// Each target's index with each `acks`.
-    fn levels(&self) -> impl Iterator<Item = (usize, &str)> {
-        let levels = &self.axes[ACKS].1;
+    fn levels(&self) -> impl Iterator<Item = (usize, &'e str)> + use<'e> {
+        let levels = &self.search.axes[ACKS].1;
         (0..self.targets.len()).flat_map(move |at| levels.iter().map(move |it| (at, it.as_str())))
     }
 
@@ -155,17 +243,24 @@ impl Exploration<'_> {
         ranked(all, self.advice.question)
     }
 
-    /// Other codecs were tried only with the safest `acks`, so one that won there is added.
+    /// The best candidates and the present settings. Other codecs were tried only with the safest
+    /// `acks`, so one that won there is added.
     fn finalists(&self, target: usize, acks: &str) -> Vec<Trial> {
-        let best = self.candidates(target, acks).into_iter().take(FINALISTS);
-        let mut rows: Vec<Vec<String>> = best.map(|it| settings_of(it).to_vec()).collect();
-        if let Some(safest) = self.candidates(target, &self.axes[ACKS].1[0]).first() {
-            let mut settings = settings_of(safest).to_vec();
+        let mut rows: Vec<Vec<String>> = Vec::new();
+        for row in self.candidates(target, acks).iter().map(|it| self.search.with_fitting_batch(it))
+        {
+            if rows.len() < FINALISTS && !rows.contains(&row) {
+                rows.push(row);
+            }
+        }
+        if let Some(safest) = self.candidates(target, &self.search.axes[ACKS].1[0]).first() {
+            let mut settings = self.search.with_fitting_batch(safest);
             settings[ACKS] = format!("acks={acks}");
             if rows.iter().all(|row| row[CODEC] != settings[CODEC]) {
                 rows.push(settings);
             }
         }
+        rows.extend(Some(self.search.present_with(acks)).filter(|it| !rows.contains(it)));
         rows.into_iter().map(|settings| Trial { target, settings }).collect()
     }
 
@@ -176,32 +271,64 @@ impl Exploration<'_> {
             return None;
         }
         let mut others = self.candidates(target, acks);
-        others.retain(|it| {
-            it.valid && confirmed.iter().all(|done| settings_of(done) != settings_of(it))
-        });
-        let fastest = others
-            .into_iter()
-            .min_by(|one, other| latency_us(one).median.total_cmp(&latency_us(other).median))?;
-        Some(Trial { target, settings: settings_of(fastest).to_vec() })
+        let row = |it: &TargetFigures| self.search.with_fitting_batch(it);
+        others.retain(|it| confirmed.iter().all(|done| settings_of(done) != row(it)));
+        Some(Trial { target, settings: row(fastest(others)?) })
+    }
+
+    fn is_present(&self, point: &TargetFigures) -> bool {
+        settings_of(point) == self.search.present_with(acks_of(point))
+    }
+
+    /// The best of `points` and its ties. The present settings win unless a change pays.
+    fn winner<'p>(
+        &self,
+        mut points: Vec<&'p TargetFigures>,
+    ) -> Option<(&'p TargetFigures, Vec<&'p TargetFigures>)> {
+        let question = self.advice.question;
+        let present = points.extract_if(.., |it| self.is_present(it)).last();
+        let present = present.filter(|_| self.search.may_keep);
+        points.retain(|it| present.is_none_or(|old| judge::is_worth_a_change(it, old, question)));
+        judge::winner(points, question).or_else(|| Some((present?, Vec::new())))
     }
 
     fn recommend(&mut self) {
-        let question = self.advice.question;
-        let recommendation = |(target, acks): (usize, &str)| {
-            let (best, ties) = judge::winner(self.of(Phase::Confirmation, target, acks), question)?;
-            Some(Recommendation {
-                target: self.targets[target].to_owned(),
-                acks: acks.to_owned(),
-                settings: settings_of(best).to_vec(),
-                point: self.points.iter().position(|it| std::ptr::eq(it, best))?,
-                fit: judge::fit(best, question),
-                ties: ties.into_iter().map(|it| settings_of(it).to_vec()).collect(),
-                ..Recommendation::default()
-            })
-        };
-        let recommendations = self.levels().filter_map(recommendation).collect();
-        self.advice.recommendations = recommendations;
+        let all = self.levels().filter_map(|(target, acks)| self.recommendation(target, acks));
+        self.advice.recommendations = all.collect();
     }
+
+    fn recommendation(&self, target: usize, acks: &str) -> Option<Recommendation> {
+        let (question, of) = (self.advice.question, |phase| self.of(phase, target, acks));
+        let deciding = [Phase::Continuous, Phase::Confirmation].map(of);
+        let present = deciding.concat().into_iter().find(|it| self.is_present(it));
+        let (best, ties) = deciding.into_iter().find_map(|points| self.winner(points))?;
+        let earlier = [Phase::Screening, Phase::Effect, Phase::Confirmation].map(of).concat();
+        let fit = judge::fit(best, question);
+        let miss_reason = match (fit, best.phase) {
+            (Fit::Misses, _) => best.invalid_reason.clone(),
+            (_, Some(Phase::Continuous)) => stalls::reason(best, &earlier, question),
+            _ => None,
+        };
+        let index =
+            |point: &TargetFigures| self.points.iter().position(|it| std::ptr::eq(it, point));
+        Some(Recommendation {
+            target: self.targets[target].to_owned(),
+            acks: acks.to_owned(),
+            settings: settings_of(best).to_vec(),
+            point: index(best)?,
+            fit: if miss_reason.is_some() { Fit::Misses } else { fit },
+            miss_reason,
+            present_point: present.and_then(index),
+            ties: ties.into_iter().map(|it| settings_of(it).to_vec()).collect(),
+            ..Recommendation::default()
+        })
+    }
+}
+
+/// The valid point with the lowest latency.
+fn fastest(points: Vec<&TargetFigures>) -> Option<&TargetFigures> {
+    let valid = points.into_iter().filter(|it| it.valid);
+    valid.min_by(|one, other| latency_us(one).median.total_cmp(&latency_us(other).median))
 }
 
 #[cfg(test)]

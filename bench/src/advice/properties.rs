@@ -8,20 +8,44 @@ use millrace_net::client::security::ClientSecurity;
 use super::judge::{is_end_to_end, latency_us};
 use crate::{
     report::units,
-    result::{Advice, Fit, Question, Recommendation, TargetFigures},
-    scenario::Workload,
+    result::{Fit, Phase, Question, Recommendation, RunFigures, TargetFigures},
+    scenario::{BatchAs, Workload},
 };
 
 /// The longest line of a comment.
 const COLUMNS: usize = 88;
 
-/// Fills in what each recommendation can lose, and its properties.
-pub fn write_properties(advice: &mut Advice, points: &[TargetFigures], scenario: &Workload) {
+/// The clients' default limit on a request is about this large. A load raises it if it must.
+const REQUEST_BYTES: usize = 1 << 20;
+
+/// A value of `--client`, for a sentence.
+pub fn client_name(client: &str) -> &str {
+    if client == "java" { "the Java client" } else { client }
+}
+
+/// Fills in whether each recommendation is confirmed, what it can lose, and its properties.
+/// `no_client` is the reason why the real client did not run.
+pub fn write_properties(run: &mut RunFigures, scenario: &Workload, no_client: Option<&str>) {
+    let Some(advice) = &mut run.advice else { return };
+    let (question, client) = (advice.question, scenario.client().to_string());
+    let (name, seconds) = (client_name(&client), question.confirm_duration_s);
+    let about = comment(&format!("For {name}, under this load: {}.", run.manifest.load));
     for best in &mut advice.recommendations {
-        let point = &points[best.point];
+        let point = &run.targets[best.point];
+        best.unconfirmed_reason = match no_client {
+            _ if point.phase != Some(Phase::Continuous) => {
+                Some("these settings had only short runs".to_owned())
+            }
+            Some(reason) => Some(format!("{name} was only imitated ({reason})")),
+            None => (seconds < Question::CONFIRM_MIN_S)
+                .then(|| format!("the continuous run took only {seconds} s")),
+        };
+        best.confirmed = best.unconfirmed_reason.is_none() && best.fit != Fit::Misses;
         best.can_lose = can_lose(&best.acks, &point.topic);
-        best.properties = properties(best, point, advice.question, scenario);
+        let parts = [&findings(best, point, question), &about, &settings(best, point, scenario)];
+        best.properties = parts.map(String::as_str).concat().replace('\u{b5}', "u");
     }
+    advice.client = Some(client);
 }
 
 /// What `acks` can lose on a topic with these `facts`.
@@ -78,51 +102,58 @@ fn comment(text: &str) -> String {
     lines.join("\n") + "\n"
 }
 
-fn properties(
-    best: &Recommendation,
-    point: &TargetFigures,
-    question: Question,
-    scenario: &Workload,
-) -> String {
+/// The comments on what was measured.
+fn findings(best: &Recommendation, point: &TargetFigures, question: Question) -> String {
     let latency = latency_us(point);
-    let verdict = match best.fit {
-        Fit::Meets => "which keeps",
-        Fit::Barely => "which barely keeps",
-        Fit::Misses if point.valid => "which MISSES",
-        Fit::Misses => "but the rate was not sustained, which MISSES",
+    let [low, high, limit] =
+        [latency.lowest, latency.highest, question.max_latency_ms * 1e3].map(units::duration);
+    let measured = match point.client.get("driver") {
+        Some(driver) if point.phase == Some(Phase::Continuous) => {
+            format!("{high} in a run of {} s with {driver}", question.confirm_duration_s)
+        }
+        _ => format!("{low} to {high}"),
+    };
+    let verdict = match (best.fit, &best.miss_reason, &best.unconfirmed_reason) {
+        (Fit::Misses, Some(reason), _) => format!(". This MISSES the limit of {limit}: {reason}"),
+        (Fit::Misses, None, _) => format!(", which MISSES the limit of {limit}"),
+        (_, _, Some(reason)) => format!(". The limit of {limit} is NOT CONFIRMED: {reason}"),
+        (Fit::Barely, ..) => format!(", which barely keeps the limit of {limit}"),
+        (Fit::Meets, ..) => format!(", which keeps the limit of {limit}"),
     };
     let mut text = comment(&format!(
-        "{}, acks={}: p{} of the {} latency was {} to {} at {} records/s, {verdict} the limit of \
-         {}.",
+        "{}, acks={}: p{} of the {} latency was {measured}{verdict}.",
         best.target,
         best.acks,
         question.percentile,
         if is_end_to_end(point) { "end-to-end" } else { "acknowledgement" },
-        units::duration(latency.lowest),
-        units::duration(latency.highest),
-        units::whole(scenario.rate),
-        units::duration(question.max_latency_ms * 1e3),
     ));
     text += &comment(&best.can_lose);
     for tie in &best.ties {
         text += &comment(&format!("A tie: {}", tie[1..].join(" ")));
     }
-    let mut lines: Vec<(&str, &str)> = best
-        .settings
-        .iter()
-        .filter_map(|it| split_setting(it.trim_start_matches("producer:")))
-        .collect();
-    let given = scenario.producer_property.iter().filter_map(|it| split_setting(it)).map(|it| it.0);
-    let in_flight =
-        (scenario.max_in_flight != 5).then_some("max.in.flight.requests.per.connection");
-    for name in given.chain(in_flight).chain(["enable.idempotence"]) {
-        let is_private = is_secret(name) || ClientSecurity::is_setting(name);
-        if !is_private && lines.iter().all(|it| it.0 != name) {
-            lines.extend(point.client.get(name).map(|value| (name, value.as_str())));
+    text
+}
+
+/// The explored settings, and all others in which the load differed from the client's defaults.
+fn settings(best: &Recommendation, point: &TargetFigures, scenario: &Workload) -> String {
+    let load = scenario.trial(&best.settings).unwrap_or_else(|_| scenario.clone());
+    let mut all = [&best.settings[..], &load.producer_property].concat();
+    if load.max_in_flight != load.default_in_flight() {
+        all.push(format!("max.in.flight.requests.per.connection={}", load.max_in_flight));
+    }
+    let sizes = ["message.max.bytes", "max.request.size"];
+    let largest = sizes.iter().find_map(|it| point.client.get(*it)?.parse::<usize>().ok());
+    let name = sizes[usize::from(load.client() == BatchAs::Java)];
+    all.extend(largest.filter(|it| *it > REQUEST_BYTES).map(|it| format!("{name}={it}")));
+    all.extend(point.client.get("enable.idempotence").map(|it| format!("enable.idempotence={it}")));
+    let (mut names, mut text) = (Vec::new(), String::new());
+    for (name, value) in all.iter().filter_map(|it| split_setting(it)) {
+        let name = name.trim_start_matches("producer:");
+        if !is_secret(name) && !ClientSecurity::is_setting(name) && !names.contains(&name) {
+            names.push(name);
+            let value = load.property(name).unwrap_or(value);
+            text += &format!("{}\n", escape_controls(&format!("{name}={value}")));
         }
     }
-    for (name, value) in lines {
-        text += &format!("{}\n", escape_controls(&format!("{name}={value}")));
-    }
-    text.replace('\u{b5}', "u")
+    text
 }

@@ -9,6 +9,9 @@ use crate::{
 /// The latency and the CPU time in microseconds of a load, given its phase and settings.
 type Model = fn(Phase, &Workload) -> (f64, f64);
 
+/// The latency of a load in which every record was late.
+const STALL_US: f64 = 1.5e6;
+
 /// Lingering adds its time and saves CPU, larger batches save a little, and zstd costs much.
 pub fn plausible(_: Phase, load: &Workload) -> (f64, f64) {
     let linger_ms = load.linger_ms as f64;
@@ -23,19 +26,24 @@ fn point(name: &str, phase: Phase, trial: &Trial, model: Model) -> TargetFigures
     let (latency_us, cpu_us) = model(phase, &load);
     let repetition = |noise: f64| RepetitionFigures {
         judged_latency_us: Some(latency_us * noise),
+        ack_p50_us: Some(latency_us * noise / 2.0),
         client_cpu_us_per_record: Some(cpu_us * noise),
         ..RepetitionFigures::default()
     };
     let stored_ratio = if load.compression_type == "none" { 1.0 } else { 0.3 };
+    let count = if phase == Phase::Continuous { 60_000 } else { 1_000 };
+    let bytes = 3_000.0 * (1 + load.linger_ms) as f64 * stored_ratio;
     let point = TargetFigures {
         name: name.to_owned(),
         valid: true,
         phase: Some(phase),
         throughput_records_per_s: 1e6 / cpu_us,
-        ack_latency_us: Latency { p99: Some(latency_us), ..Latency::default() },
+        ack_latency_us: Latency { count, p99: Some(latency_us), ..Latency::default() },
+        records_over_limit: Some(if latency_us >= STALL_US { count } else { 0 }),
+        topic: [("replication.factor".to_owned(), "3".to_owned())].into(),
         client: [("acks".to_owned(), load.acks)].into(),
         repetitions: [0.99, 1.0, 1.01].map(repetition).into(),
-        stored_batches: Some(StoredBatches { stored_ratio, ..StoredBatches::default() }),
+        stored_batches: Some(StoredBatches { stored_ratio, bytes, ..StoredBatches::default() }),
         ..TargetFigures::default()
     };
     point.at_point(&trial.settings)
@@ -46,17 +54,21 @@ pub fn explored(max_latency_ms: f64, prefer: Preference, model: Model) -> RunFig
     let vary =
         ["acks=1,all", "batch.size=16k,64k", "linger.ms=0,5,20", "compression.type=none,zstd"];
     let scenario = Workload { vary: vary.map(str::to_owned).into(), ..Workload::default() };
-    let question = Question { max_latency_ms, percentile: 99.0, prefer, no_maximum: false };
+    let question = Question { max_latency_ms, percentile: 99.0, prefer, ..Question::default() };
     let (names, mut targets) = (["one", "<two>"], Vec::new());
     let mut measure = |phase, trials: &[Trial], points: &mut Vec<TargetFigures>| {
         points.extend(trials.iter().map(|it| point(names[it.target], phase, it, model)));
         Ok(())
     };
     let axes = scenario.axes().expect("producer settings");
-    let (mut advice, outcome) = explore(&axes, question, &names, &mut targets, &mut measure);
+    let (present, may_keep) = scenario.present(&axes);
+    let search = Search { axes, question, present, may_keep, batch_sizes: vec![16_384, 65_536] };
+    let (advice, outcome) = explore(&search, &names, &mut targets, &mut measure);
     assert_eq!(outcome, Ok(()));
-    write_properties(&mut advice, &targets, &scenario);
-    RunFigures { valid: true, targets, advice: Some(advice), ..RunFigures::default() }
+    let mut run =
+        RunFigures { valid: true, targets, advice: Some(advice), ..RunFigures::default() };
+    write_properties(&mut run, &scenario, None);
+    run
 }
 
 fn best(run: &RunFigures) -> &[Recommendation] {
@@ -69,7 +81,10 @@ fn the_cheapest_settings_with_room_under_the_limit_win_for_each_acks() {
     let found: Vec<_> = best(&run).iter().map(|it| it.settings[..3].join(" ")).collect();
     let each = ["acks=all batch.size=65536 linger.ms=5", "acks=1 batch.size=65536 linger.ms=20"];
     assert_eq!(found, [each, each].concat());
-    assert!(best(&run).iter().all(|it| run.targets[it.point].phase == Some(Phase::Confirmation)));
+    let proofs =
+        [0, 1].map(|at| &best(&run)[at]).map(|it| (run.targets[it.point].phase, it.confirmed));
+    assert_eq!(proofs, [(Some(Phase::Continuous), true), (Some(Phase::Confirmation), false)]);
+    assert!(!best(&run)[1].properties.contains("keeps"));
     assert!(best(&run)[0].properties.ends_with("linger.ms=5\ncompression.type=none\n"));
     assert!(run.missed_limits().is_empty());
 }
@@ -83,16 +98,59 @@ fn a_preference_for_bytes_carries_the_codec_to_every_acks() {
 #[test]
 fn equal_costs_are_a_tie_that_latency_decides() {
     let run = explored(50.0, Preference::Cpu, |_, it| {
-        (9_000.0 - it.batch_size_bytes as f64 / 100.0, 7.0)
+        (9_000.0 - it.batch_size_bytes as f64 / 100.0, if it.linger_ms == 20 { 7.0 } else { 9.0 })
     });
-    assert!(best(&run).iter().all(|it| it.ties.len() == 1), "{:?}", best(&run));
-    assert!(best(&run)[0].properties.contains("# A tie: batch.size="));
+    let best = &best(&run)[1];
+    assert_eq!((best.ties.len(), &*best.settings[BATCH]), (1, "batch.size=65536"));
+    assert!(best.properties.contains("# A tie: batch.size="));
+}
+
+#[test]
+fn the_present_settings_stay_if_others_gain_little() {
+    let run = explored(50.0, Preference::Cpu, |_, it| (9e3, 100.0 - it.linger_ms as f64 / 2.0));
+    assert!(best(&run).iter().all(Recommendation::is_present));
+    assert!(crate::report::render_summary(&run).contains("keep your settings batch.size=16384"));
+}
+
+#[test]
+fn the_present_settings_stay_if_the_real_client_fails_with_the_winner() {
+    let run = explored(50.0, Preference::Cpu, |phase, load| match phase {
+        Phase::Continuous if load.linger_ms == 20 => (11e6, 1.0),
+        _ => plausible(phase, load),
+    });
+    assert!(best(&run)[0].is_present() && best(&run)[0].confirmed);
+}
+
+#[test]
+fn a_batch_size_that_does_not_fill_is_not_recommended() {
+    let run = explored(50.0, Preference::Latency, |phase, load| {
+        (plausible(phase, load).0 - load.batch_size_bytes as f64 / 100.0, 1.0)
+    });
+    assert_eq!(best(&run)[0].settings[BATCH..CODEC], ["batch.size=16384", "linger.ms=0"]);
+}
+
+#[test]
+fn an_earlier_stall_counts_but_slow_settings_do_not() {
+    let run = explored(600.0, Preference::Cpu, |phase, load| match phase {
+        Phase::Effect if load.linger_ms == 0 => (STALL_US, 50.0),
+        _ => plausible(phase, load),
+    });
+    assert!(run.missed_limits()[0].contains("earlier loads stalled") && !best(&run)[0].confirmed);
+    let run = explored(600.0, Preference::Cpu, |phase, load| match load.linger_ms {
+        0 => (STALL_US, 50.0),
+        _ => plausible(phase, load),
+    });
+    assert!(best(&run)[0].confirmed);
 }
 
 #[test]
 fn a_lucky_screening_is_not_recommended() {
     let run = explored(50.0, Preference::Cpu, |phase, load| match plausible(phase, load) {
-        (_, cpu_us) if phase == Phase::Confirmation && load.linger_ms > 0 => (60_000.0, cpu_us),
+        (_, cpu_us)
+            if matches!(phase, Phase::Confirmation | Phase::Continuous) && load.linger_ms > 0 =>
+        {
+            (60_000.0, cpu_us)
+        }
         usual => usual,
     });
     assert!(best(&run).iter().all(|it| it.fit == Fit::Meets && it.settings[2] == "linger.ms=0"));

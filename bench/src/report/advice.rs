@@ -1,19 +1,26 @@
-//! The answer of an exploration: the recommended settings, the price of `acks=all`, and the effect
-//! of `linger.ms`.
+//! The answer of an exploration: the recommended settings beside the present ones, and what
+//! `linger.ms` and compression do.
 
 use super::{
     effects::changed,
     host,
     markup::{Element, element},
     points::Series,
+    price::Price,
     sweep::{self, ACKS, BATCH, CODEC, LINGER, Settings},
     target_view::TargetView,
     units,
 };
 use crate::{
-    advice::judge::{cpu_us, is_tie, latency_us},
+    advice::{
+        client_name,
+        judge::{self, cpu_us, latency_us},
+    },
     result::{Advice, Fit, Phase, Preference, Recommendation, TargetFigures},
 };
+
+const PRICE: &str = "The price of acks=all";
+const BUFFER: &str = "buffer.memory";
 
 /// A recommendation with its confirming point.
 pub struct Winner<'w, 'r> {
@@ -39,6 +46,16 @@ pub fn winners<'w, 'r>(all: &'w [Series<'r>]) -> Vec<Winner<'w, 'r>> {
     winners
 }
 
+fn verdict(fit: Fit, point: &TargetFigures) -> &'static str {
+    match fit {
+        Fit::Meets => "keeps the limit",
+        Fit::Barely => "barely keeps the limit",
+        Fit::Misses if point.valid => "misses the limit",
+        Fit::Misses if point.throttling.is_some() => "was throttled",
+        Fit::Misses => "did not sustain the rate",
+    }
+}
+
 /// The question, as the title of a report.
 pub fn question(advice: &Advice) -> String {
     let limit = units::duration(advice.question.max_latency_ms * 1e3);
@@ -57,11 +74,15 @@ fn goal(advice: &Advice) -> (&'static str, &'static str) {
 /// How the winners were chosen.
 pub fn rule(advice: &Advice) -> String {
     let (goal, _) = goal(advice);
+    let present = match advice.client {
+        Some(_) => " The present settings stay unless others are better by a tenth.",
+        None => "",
+    };
     format!(
         "Of the settings that left a fifth of the limit unused in every confirming run, the winner \
          has {goal}. Settings tie if their repetitions overlap or their medians are within 5 %, \
-         and the lower latency then decides. With acks=0 the limit applies end to end, because \
-         nothing is acknowledged."
+         and the lower latency then decides.{present} With acks=0 the limit applies end to end, \
+         because nothing is acknowledged."
     )
 }
 
@@ -72,7 +93,31 @@ impl<'r> Winner<'_, 'r> {
 
     /// The recommended settings other than `acks`.
     pub fn choices(&self) -> String {
-        sweep::text(&sweep::without(&self.settings(), &[ACKS]))
+        let mut choices = sweep::without(&self.settings(), &[ACKS]);
+        let buffer = |it: &'r TargetFigures| it.client.get(BUFFER);
+        let present = self.present().and_then(buffer);
+        let raised = buffer(self.point).filter(|it| present.is_some_and(|old| old != *it));
+        if let Some(bytes) = raised.filter(|_| sweep::value(&choices, BUFFER).is_none()) {
+            choices.push((BUFFER.to_owned(), bytes.clone()));
+        }
+        sweep::text(&choices)
+    }
+
+    /// The point of the present settings, unless they are the recommended ones.
+    fn present(&self) -> Option<&'r TargetFigures> {
+        let at = self.best.present_point.filter(|_| !self.best.is_present())?;
+        self.series.view.run.targets.get(at)
+    }
+
+    /// How `point` was measured.
+    fn runs(&self, point: &TargetFigures) -> String {
+        if point.phase == Some(Phase::Continuous) {
+            let driver = point.client.get("driver").map_or("an unknown client", |it| it);
+            return format!("{}\u{a0}s with {driver}", self.advice.question.confirm_duration_s);
+        }
+        let latency = latency_us(point);
+        let [low, high] = [latency.lowest, latency.highest].map(units::duration);
+        format!("{low} to {high} in {} short runs", point.repetitions.len())
     }
 
     pub fn view(&self) -> TargetView<'r> {
@@ -81,56 +126,80 @@ impl<'r> Winner<'_, 'r> {
     }
 
     pub fn fit(&self) -> &'static str {
-        match self.best.fit {
-            Fit::Meets => "keeps the limit",
-            Fit::Barely => "barely keeps the limit",
-            Fit::Misses if self.point.valid => "misses the limit",
-            Fit::Misses => "did not sustain the rate",
+        if self.best.fit != Fit::Misses && self.best.unconfirmed_reason.is_some() {
+            return "not confirmed";
         }
+        verdict(self.best.fit, self.point)
     }
 
     pub fn latency(&self) -> String {
         units::duration(latency_us(self.point).median)
     }
 
-    pub fn maximum(&self) -> String {
-        let point = self.series.find(Some(Phase::Maximum), &self.settings()).filter(|it| it.valid);
+    fn maximum(&self, of: &TargetFigures) -> String {
+        let point =
+            self.series.find(Some(Phase::Maximum), &sweep::settings(of)).filter(|it| it.valid);
         units::or_missing(point.map(|it| it.throughput_records_per_s), units::short)
     }
 
     /// The answer for its target and its `acks`, as the text before, in and after its emphasis.
     pub fn claim(&self) -> [String; 3] {
-        let (name, acks, percentile) =
-            (&self.series.view.name, &self.best.acks, self.advice.question.percentile);
-        let result = format!(": p{percentile} is {}", self.latency());
-        match self.best.fit {
-            Fit::Meets => {
-                [format!("On {name} with acks={acks}, use "), self.choices(), result + "."]
+        let (name, best) = (&self.series.view.name, self.best);
+        let client = self.advice.client.as_deref().map(|it| format!("{} and ", client_name(it)));
+        let start = format!("On {name} with {}acks={}", client.unwrap_or_default(), best.acks);
+        let result = format!(": p{} is {}", self.advice.question.percentile, self.latency());
+        let worst = units::duration(latency_us(self.point).highest);
+        let verb = match (best.fit, best.is_present(), &best.unconfirmed_reason) {
+            (Fit::Misses, ..) => "no settings kept the limit. The closest are",
+            (_, true, _) => "keep your settings",
+            (_, false, Some(_)) => "try",
+            (_, false, None) => "use",
+        };
+        let end = match (best.fit, &best.miss_reason, &best.unconfirmed_reason) {
+            (Fit::Misses, Some(reason), _) => format!(", but {reason}"),
+            (Fit::Misses, ..) if worst != self.latency() => {
+                format!(", and {worst} in the worst run")
             }
-            Fit::Barely => [
-                format!("On {name} with acks={acks}, use "),
-                self.choices(),
-                result + ", with little room to spare.",
-            ],
-            Fit::Misses => [
-                format!(
-                    "On {name} with acks={acks}, no settings kept the limit in every confirming \
-                     run. The closest are "
-                ),
-                self.choices(),
-                format!(
-                    "{result}, and {} in the worst run.",
-                    units::duration(latency_us(self.point).highest)
-                ),
-            ],
-        }
+            (Fit::Meets | Fit::Barely, _, Some(reason)) => {
+                format!(". This is not confirmed, because {reason}")
+            }
+            (Fit::Barely, ..) => ", with little room to spare".to_owned(),
+            _ => String::new(),
+        };
+        [format!("{start}, {verb} "), self.choices(), format!("{result}{end}.")]
     }
 
-    /// Sentences on what `acks`, `linger.ms` and compression do on its target, each with its
-    /// subject.
+    /// What the change of settings gains.
+    fn gain(&self) -> Option<String> {
+        let present = self.present()?;
+        let own = self.series.find(present.phase, &self.settings())?;
+        let both = |of: fn(&TargetFigures) -> f64| {
+            format!("from {} to {}", units::duration(of(present)), units::duration(of(own)))
+        };
+        let ratio = |it: &TargetFigures| Some(it.stored_batches.as_ref()?.stored_ratio);
+        let bytes = ratio(own)
+            .zip(ratio(present))
+            .filter(|_| self.advice.question.prefer == Preference::Bytes);
+        let bytes = bytes
+            .map(|(new, old)| format!(" It stores {:.0}\u{a0}% of the bytes.", 100.0 * new / old));
+        Some(format!(
+            "The change takes p{} {}, and CPU per record {}.{}",
+            self.advice.question.percentile,
+            both(|it| latency_us(it).median),
+            both(|it| cpu_us(it).median),
+            bytes.unwrap_or_default()
+        ))
+    }
+
+    /// Sentences on what the settings do on its target, each with its subject.
     pub fn findings(&self) -> Vec<(&'static str, String)> {
+        let price = self.price().sentence().map(|it| (PRICE, it));
+        price.into_iter().chain(self.effects()).collect()
+    }
+
+    /// The findings other than the price of `acks`.
+    fn effects(&self) -> Vec<(&'static str, String)> {
         let all = [
-            ("The price of acks=all", ACKS, self.price()),
             ("The effect of linger.ms", LINGER, self.lingering()),
             ("Compression", CODEC, self.compression()),
         ];
@@ -141,7 +210,8 @@ impl<'r> Winner<'_, 'r> {
                 text? + if is_valid { "" } else { " Some of these runs fell behind the rate." },
             ))
         };
-        all.into_iter().filter_map(finding).collect()
+        let gain = self.gain().map(|it| ("Against your present settings", it));
+        gain.into_iter().chain(all.into_iter().filter_map(finding)).collect()
     }
 
     /// The points that differ from the base only in the setting `name`, with its values.
@@ -156,30 +226,14 @@ impl<'r> Winner<'_, 'r> {
         values.filter_map(point).collect()
     }
 
-    fn price(&self) -> Option<String> {
-        let levels = self.along(ACKS);
-        let of = |acks: &str| Some(latency_us(levels.iter().find(|it| it.0 == acks)?.1));
-        let (all, one) = (of("all")?, of("1")?);
-        let [with_all, with_one, more] =
-            [all.median, one.median, (all.median - one.median).abs()].map(units::duration);
-        let both = format!(
-            "p{} is {with_all} against {with_one} with acks=1",
-            self.advice.question.percentile
-        );
-        let is_single = self.point.topic.get("replication.factor").is_some_and(|it| it == "1");
-        let cause = match (is_single, is_tie(all, one)) {
-            (false, _) => "",
-            (true, true) => " With one replica, both wait for the same write.",
-            (true, false) => {
-                " With one replica, both wait for the same write, so the cause is idempotence or \
-                 a pause that hit only some runs."
-            }
-        };
-        Some(match is_tie(all, one) {
-            true => format!("A tie: {both}.{cause}"),
-            false if all.median > one.median => format!("It adds {more}: {both}.{cause}"),
-            false => format!("It was {more} faster: {both}.{cause}"),
-        })
+    /// A result without loads for the price has equal settings only among its effects.
+    fn price(&self) -> Price<'r> {
+        let mut points = self.series.points.clone();
+        points.retain(|it| it.phase == Some(Phase::Price));
+        if points.is_empty() {
+            points.extend(self.along(ACKS).into_iter().rev().map(|it| it.1));
+        }
+        Price::new(points, self.advice.question.percentile)
     }
 
     fn lingering(&self) -> Option<String> {
@@ -221,8 +275,8 @@ impl<'r> Winner<'_, 'r> {
         ))
     }
 
-    fn card(&self) -> Element {
-        let (point, latency) = (self.point, latency_us(self.point));
+    /// A card with the figures of `point`, and the `lines` of its settings.
+    fn figures(&self, heading: Element, point: &TargetFigures, lines: &str) -> Element {
         let batches = point.stored_batches.as_ref();
         let other = match self.best.acks.as_str() {
             "0" => ("p99 until sent", point.ack_latency_us.p99),
@@ -232,17 +286,23 @@ impl<'r> Winner<'_, 'r> {
             (other.0, units::or_missing(other.1, units::duration)),
             ("CPU per record", units::duration(cpu_us(point).median)),
             ("records per batch", units::or_missing(batches.map(|it| it.records), units::number)),
-            ("max. records/s", self.maximum()),
+            ("max. records/s", self.maximum(point)),
         ];
-        let fact = |(name, value): (&str, String)| {
-            element("div").child(element("dt").text(name)).child(element("dd").text(value))
-        };
+        let facts = facts.into_iter().filter(|it| it.1 != units::MISSING);
+        let (percentile, kind) = (self.advice.question.percentile, sweep::latency_name(point));
+        let meaning = format!("p{percentile} {kind}\n{}", self.runs(point));
+        let latency = units::duration(latency_us(point).median);
+        element("article")
+            .child(heading)
+            .child(element("p").with("class", "large").text(latency))
+            .child(element("p").with("class", "soft lines").text(meaning))
+            .child(element("dl").children(facts.map(term)))
+            .child(element("pre").child(element("code").text(lines)))
+    }
+
+    fn card(&self, title: &str) -> Element {
         let lines: Vec<&str> =
             self.best.properties.lines().filter(|it| !it.starts_with('#')).collect();
-        let [low, high] = [latency.lowest, latency.highest].map(units::duration);
-        let (percentile, runs) = (self.advice.question.percentile, point.repetitions.len());
-        let meaning =
-            format!("p{percentile} {}\n{low} to {high} in {runs} runs", sweep::latency_name(point));
         let aside = |title: &str, text: String| {
             element("p").with("class", "aside").child(element("b").text(title)).text(text)
         };
@@ -253,58 +313,91 @@ impl<'r> Winner<'_, 'r> {
                 sweep::parsed(settings).into_iter().filter(|it| !own.contains(it)).collect();
             aside(&format!("Ties in {figure} with: "), sweep::text(&differing))
         };
-        let badge = element("span")
-            .with("class", if self.best.fit == Fit::Meets { "fit" } else { "fit bad" });
-        element("article")
+        let is_good = self.best.fit == Fit::Meets && self.best.unconfirmed_reason.is_none();
+        self.figures(heading(title, self.fit(), is_good), self.point, &lines.join("\n"))
             .with("class", format!("card winner {}", self.series.view.tint))
-            .child(element("h3").text(self.view().name).child(badge.text(self.fit())))
-            .child(element("p").with("class", "large").text(self.latency()))
-            .child(element("p").with("class", "soft lines").text(meaning))
-            .child(element("pre").child(element("code").text(lines.join("\n"))))
-            .child(element("dl").children(facts.map(fact)))
             .children(self.best.ties.iter().map(tie))
             .child(aside("Can lose: ", self.best.can_lose.clone()))
-            .children(host::blame(point).map(|it| aside("Host: ", it + ".")))
+            .children(host::blame(self.point).map(|it| aside("Host: ", it + ".")))
+    }
+
+    /// Its card, and that of the present settings if they differ.
+    fn cards(&self) -> Element {
+        let present = self.present().map(|point| {
+            let fit = judge::fit(point, self.advice.question);
+            // Only the recommendation is held against the stalls of earlier loads.
+            let verdict =
+                if fit == Fit::Misses { verdict(fit, point) } else { "within the limit here" };
+            let heading = heading("Present settings", verdict, fit != Fit::Misses);
+            let lines = judge::settings_of(point).join("\n");
+            self.figures(heading, point, &lines).with("class", "card winner floor")
+        });
+        let title = match self.best.fit {
+            _ if self.best.is_present() => "Present settings",
+            Fit::Misses => "Closest settings",
+            _ => "Recommended settings",
+        };
+        element("div").with("class", "cards").child(self.card(title)).children(present)
     }
 }
 
-/// For each target: the answer in a sentence, the findings, and a card for each `acks`.
+fn heading(title: &str, verdict: &str, is_good: bool) -> Element {
+    let badge = element("span").with("class", if is_good { "fit" } else { "fit bad" });
+    element("h3").text(title).child(badge.text(verdict))
+}
+
+fn term((name, value): (&str, String)) -> Element {
+    element("div").child(element("dt").text(name)).child(element("dd").text(value))
+}
+
+/// For each target: the answer, the price of `acks`, the findings, and the settings for weaker
+/// `acks`.
 pub fn answers(winners: &[Winner<'_, '_>]) -> Vec<Element> {
-    let answer = |own: &[Winner<'_, '_>]| {
-        let (safest, view) = (&own[0], &own[0].series.view);
-        let [before, settings, after] = safest.claim();
-        let claim = element("p")
-            .with("class", "claim")
-            .text(before)
-            .child(element("b").with("class", view.tint).text(settings));
-        let finding = |(title, text): (&str, String)| {
-            element("div").child(element("dt").text(title)).child(element("dd").text(text))
-        };
-        let seen = if safest.point.broker_cpu_us_per_record.is_some() {
-            "broker and clients"
-        } else {
-            "the clients only"
-        };
-        let base = sweep::text(&sweep::parsed(&safest.advice.base));
-        let about = format!(
-            "{}; {}. Within the limit, the settings with {} win. CPU time is that of {seen}. Each \
-             finding below changes one setting of {base}.",
-            view.product().unwrap_or(&view.name),
-            replication(safest.point),
-            goal(safest.advice).0
-        );
-        element("div")
-            .with("class", "answer")
-            .child(claim.text(after))
-            .child(element("p").with("class", "soft").text(about))
-            .child(
-                element("dl")
-                    .with("class", "findings")
-                    .children(safest.findings().into_iter().map(finding)),
-            )
-            .child(element("div").with("class", "cards").children(own.iter().map(Winner::card)))
+    let targets = winners.chunk_by(|one, next| std::ptr::eq(one.series, next.series));
+    targets.map(|own| answer(&own[0], &own[1..])).collect()
+}
+
+fn answer(safest: &Winner<'_, '_>, weaker: &[Winner<'_, '_>]) -> Element {
+    let ([before, settings, after], view) = (safest.claim(), &safest.series.view);
+    let claim = element("p").with("class", "claim").text(before);
+    let claim = claim.child(element("b").with("class", view.tint).text(settings)).text(after);
+    let soft = |text: &str| element("p").with("class", "soft").text(text);
+    let seen = match safest.point.broker_cpu_us_per_record {
+        Some(_) => "broker and clients",
+        None => "the clients only",
     };
-    winners.chunk_by(|one, next| std::ptr::eq(one.series, next.series)).map(answer).collect()
+    let about = format!(
+        "{}; {}. Within the limit, the settings with {} win. CPU time is that of {seen}.",
+        view.product().unwrap_or(&view.name),
+        replication(safest.point),
+        goal(safest.advice).0
+    );
+    let mut answer = element("div").with("class", "answer");
+    answer = answer.children([claim, soft(&about), safest.cards()]);
+    if let Some(table) = safest.price().table() {
+        let sentence = safest.price().sentence().map(|it| element("p").text(it));
+        answer = answer.child(element("h2").text(PRICE)).children(sentence).child(table);
+    }
+    if let effects @ [_, ..] = &safest.effects()[..] {
+        let base = sweep::text(&sweep::parsed(&safest.advice.base));
+        answer = answer.children([
+            element("h2").text("Findings"),
+            soft(&format!("The effects come from short runs that change one setting of {base}.")),
+            element("dl").with("class", "findings").children(effects.iter().cloned().map(term)),
+        ]);
+    }
+    if weaker.is_empty() {
+        return answer;
+    }
+    let cards = weaker.iter().map(|it| it.card(&it.view().name));
+    answer.children([
+        element("h2").text("If you can afford to lose records"),
+        soft(
+            "Each level has its own best settings, so these cards do not show the price of acks. \
+             To confirm one, run again with --acks.",
+        ),
+        element("div").with("class", "cards").children(cards),
+    ])
 }
 
 fn replication(point: &TargetFigures) -> String {
@@ -327,7 +420,7 @@ pub fn rows(winners: &[Winner<'_, '_>]) -> Vec<Vec<String>> {
                 .map(|name| sweep::value(&settings, name).unwrap_or_default().to_owned()),
         );
         let latency = format!("{} {}", it.latency(), sweep::latency_name(it.point));
-        cells.extend([latency, units::duration(cpu_us(it.point).median), it.maximum()]);
+        cells.extend([latency, units::duration(cpu_us(it.point).median), it.maximum(it.point)]);
         cells
     };
     let percentile = winners.first().map_or(99.0, |it| it.advice.question.percentile);

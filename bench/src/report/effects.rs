@@ -15,6 +15,10 @@ use crate::{
     spread::Spread,
 };
 
+/// The width of a letter in a wide font, and the height of a figure above a dot.
+const LETTER_PX: f64 = 7.8;
+const FIGURE_PX: f64 = 15.0;
+
 /// A figure to draw against each setting.
 pub struct Measure {
     title: String,
@@ -60,7 +64,8 @@ pub fn rows(all: &[Series<'_>], base: &Settings, measures: &[Measure]) -> Vec<El
         measures.iter().filter(|it| points().any(|point| point.phase == it.phase)).collect();
     let (class, width) =
         if measures.len() == 3 { ("trio", 300.0) } else { ("pair", Size::Narrow.width()) };
-    let mut axes = sweep::axes(points());
+    let phase = measures.first().and_then(|it| it.phase);
+    let mut axes = sweep::axes(points().filter(|it| it.phase == phase));
     axes.sort_by_key(|it| it.0 != sweep::LINGER);
     let row = |(name, values): &(String, Vec<String>)| {
         let charts = measures.iter().map(|it| chart(all, base, (name, values), it, width));
@@ -81,7 +86,7 @@ fn chart(
     };
     let lines: Vec<Vec<_>> =
         all.iter().map(|series| values.iter().map(|it| nearest(series, it)).collect()).collect();
-    let frame = Frame { width, height: 186.0, left: 54.0, right: 6.0, top: 16.0, bottom: 42.0 };
+    let frame = Frame { width, height: 204.0, left: 54.0, right: 6.0, top: 34.0, bottom: 42.0 };
     let spreads = || lines.iter().flatten().flatten().map(|it| it.0);
     let (least, most) = (
         spreads().map(|it| it.lowest).fold(f64::MAX, f64::min),
@@ -98,10 +103,16 @@ fn chart(
     let tick = |(at, value): (usize, &String)| {
         label(x(at), bottom + 18.0, "middle", sweep::shown(name, value))
     };
+    let letters = |value: &String| sweep::shown(name, value).chars().count();
+    let has_room = |step: &usize| {
+        let mut pairs = values.iter().zip(values.iter().skip(*step));
+        pairs.all(|it| (letters(it.0) + letters(it.1)) as f64 * LETTER_PX / 2.0 < x(*step) - x(0))
+    };
+    let step = (1..values.len()).find(has_room).unwrap_or(values.len());
     let mut drawing = frame
         .drawing(&title)
         .child(frame.rows(&up, measure.format))
-        .children(values.iter().enumerate().step_by(values.len().div_ceil(6)).map(tick))
+        .children(values.iter().enumerate().step_by(step).map(tick))
         .child(
             label(left.midpoint(right), bottom + 36.0, "middle", axis_title(name, measure))
                 .with("class", "small"),
@@ -158,6 +169,8 @@ fn draw(
     let places =
         marks.iter().enumerate().map(|(at, it)| Some((x(at), up.place(it.as_ref()?.0.median))));
     let mut group = element("g").children(is_ordered.then(|| trace("thin", places)));
+    // The right edge and the baseline of the previous figure.
+    let mut previous = (f64::MIN, 0.0);
     for (at, mark) in marks.iter().enumerate() {
         let Some((spread, is_solid)) = mark else { continue };
         let (x, [low, middle, high]) =
@@ -168,7 +181,14 @@ fn draw(
             .children([low, high].map(|y| line("thin", (x - 3.0, y), (x + 3.0, y))))
             .child(dot.at("cx", x).at("cy", middle).with("r", 4))
             .children(format.map(|it| {
-                label(x, high - 8.0, "middle", it(spread.median)).with("class", "name small halo")
+                let (text, mut y) = (it(spread.median), high - 8.0);
+                let half = text.chars().count() as f64 * LETTER_PX / 2.0;
+                if x - half < previous.0 && (y - previous.1).abs() < FIGURE_PX {
+                    let above = previous.1 - FIGURE_PX;
+                    y = if above >= FIGURE_PX / 2.0 { above } else { previous.1 + 2.0 * FIGURE_PX };
+                }
+                previous = (x + half, y);
+                label(x, y, "middle", text).with("class", "name small halo")
             }));
     }
     group

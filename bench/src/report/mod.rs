@@ -26,6 +26,7 @@ mod markup;
 mod page;
 mod percentiles;
 mod points;
+mod price;
 mod repetitions;
 mod settings_page;
 mod stages;

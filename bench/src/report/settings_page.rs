@@ -71,7 +71,7 @@ fn exploration(main: Element, all: &[Series<'_>], advice: &Advice) -> Element {
     let note = format!(
         "One short run for each cell, with compression.type={codec}. {MAP_NOTE} Orange misses the \
          limit or the rate. A short run can miss a rare pause, such as a garbage collection, so \
-         the repeated runs on the cards decide."
+         the longer runs on the cards decide."
     );
     let title = format!("p{} latency by batch.size and linger.ms", question.percentile);
     let measures = [

@@ -14,7 +14,7 @@ fn every_output_of_an_exploration_has_its_answer_and_keeps_names_text() {
     for text in [&page, &markdown, &render_summary(&runs[0])] {
         let text = text.replace('\u{a0}', " ");
         assert!(text.contains("batch.size=65536, linger.ms=5, compression.type=none"), "{text}");
-        assert!(text.contains("It adds 2 ms: p99 is 8 ms against 6 ms with acks=1"), "{text}");
+        assert!(text.contains("p99 is 3 ms against 1 ms (2 ms more). Both had 3"), "{text}");
         assert!(text.contains("From 0 to 20 ms, p99 goes from 3 ms to 23 ms"), "{text}");
     }
     assert!(

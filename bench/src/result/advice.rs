@@ -17,6 +17,10 @@ pub enum Phase {
     Confirmation,
     /// Maximum throughput.
     Maximum,
+    /// Repeated loads that differ only in `acks`, with `linger.ms=0` and without idempotence.
+    Price,
+    /// One long load, with the real client if that is available.
+    Continuous,
 }
 
 impl Phase {
@@ -26,6 +30,8 @@ impl Phase {
             Self::Effect => "effect",
             Self::Confirmation => "confirmation",
             Self::Maximum => "maximum",
+            Self::Price => "price",
+            Self::Continuous => "continuous",
         }
     }
 }
@@ -50,6 +56,8 @@ pub enum Fit {
 pub struct Advice {
     /// What was asked.
     pub question: Question,
+    /// The client that the advice is for: `java` or `librdkafka`. Release 0.4.0 named none.
+    pub client: Option<String>,
     /// The settings from which the points of the effects and the maximum change one at a time.
     pub base: Vec<String>,
     /// One for each target and `acks`, the safest `acks` of each target first.
@@ -79,8 +87,25 @@ pub struct Recommendation {
     pub fit: Fit,
     /// Other confirmed settings that cannot be told from these.
     pub ties: Vec<Vec<String>>,
+    /// Why they miss the limit, if the latency of their point does not show it.
+    pub miss_reason: Option<String>,
+    /// Whether the real client kept the limit with them, in one run of at least a minute.
+    #[serde(default)]
+    pub confirmed: bool,
+    /// Why they had no such run.
+    pub unconfirmed_reason: Option<String>,
+    /// The index in `targets` of the present settings with this `acks`. It equals `point` if the
+    /// advice is to keep them.
+    pub present_point: Option<usize>,
     /// What this `acks` can lose on the topic that was measured.
     pub can_lose: String,
     /// The text of a `producer.properties`.
     pub properties: String,
+}
+
+impl Recommendation {
+    /// Whether these are the present settings.
+    pub(crate) fn is_present(&self) -> bool {
+        self.present_point == Some(self.point)
+    }
 }

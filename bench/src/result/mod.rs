@@ -89,8 +89,9 @@ impl RunFigures {
         lines.extend(knees.map(|it| format!("{} kept the latency limit at no rate", it.name)));
         let safest = self.advice.iter().flat_map(Advice::safest).filter(|it| it.fit == Fit::Misses);
         lines.extend(safest.map(|it| {
+            let reason = it.miss_reason.as_ref().map(|it| format!(": {it}")).unwrap_or_default();
             format!(
-                "no settings with acks={} kept the latency limit in every run on {}",
+                "no settings with acks={} kept the latency limit in every run on {}{reason}",
                 it.acks, it.target
             )
         }));
@@ -220,6 +221,8 @@ pub struct TargetFigures {
     pub faults: Vec<FaultFigures>,
     /// What an exploration measured this point for.
     pub phase: Option<Phase>,
+    /// How many records exceeded the latency limit of an exploration.
+    pub records_over_limit: Option<u64>,
     /// The partition count, the replication factor and the settings of the first topic, as the
     /// broker reported them.
     #[serde(default)]

@@ -88,7 +88,8 @@ pub enum Preference {
 }
 
 /// What an exploration of producer settings is to find.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, Args)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, Args)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Question {
     /// Limit on acknowledgement latency, in ms; with acks=0, on end-to-end latency
@@ -103,6 +104,32 @@ pub struct Question {
     /// Do not measure maximum throughput, which saturates the cluster for about a minute
     #[arg(long)]
     pub no_maximum: bool,
+    /// Length of the continuous run that confirms the advice, such as 10m; under 60 s the advice is
+    /// marked as not confirmed, and 0 leaves the run out
+    #[arg(long = "confirm-duration", value_name = "SECONDS", value_parser = under_a_day)]
+    #[arg(default_value_t = Self::CONFIRM_MIN_S)]
+    pub confirm_duration_s: u64,
+    /// Do not download, build or start the real client; the advice is marked as not confirmed
+    #[arg(long)]
+    pub no_real_client: bool,
+}
+
+impl Question {
+    /// The shortest run that confirms advice. Kafka's quotas average over 11 s by default.
+    pub(crate) const CONFIRM_MIN_S: u64 = 60;
+}
+
+impl Default for Question {
+    fn default() -> Self {
+        Self {
+            max_latency_ms: 0.0,
+            percentile: 0.0,
+            prefer: Preference::default(),
+            no_maximum: false,
+            confirm_duration_s: Self::CONFIRM_MIN_S,
+            no_real_client: false,
+        }
+    }
 }
 
 /// The highest rate at which a target met the goal.

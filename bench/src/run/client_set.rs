@@ -194,7 +194,7 @@ impl ClientSet for Local {
             ledgers: (0..job.subscriptions()).map(|_| Mutex::default()).collect(),
             is_stopped: AtomicBool::new(false),
             producer_cpu: self.producer_cpu,
-            process: self.processes.of(job.scenario.driver, job.scenario.is_secured())?,
+            process: self.processes.of(&job.scenario)?,
             clock: OnceLock::new(),
             may_read: OnceLock::new(),
             over: OnceLock::new(),

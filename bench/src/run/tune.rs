@@ -2,18 +2,26 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use millrace_net::client::error::Result;
+use millrace_net::client::{
+    admin::NewTopic,
+    error::{ClientError, Result},
+};
 
-use super::{Recorded, Runner, interrupted, measurement::Measurement, summary, verdict};
+use super::{
+    Recorded, Runner, driver, interrupted,
+    measurement::{Measurement, TEMPORARY_TOPIC},
+    summary, verdict,
+};
 use crate::{
     advice::{
-        self, Trial,
+        self, Search, Trial,
         growth::{self, Trend},
     },
     arrivals::Pattern,
     latency::{BEYOND_MIN, microseconds},
     result::{Phase, Question, TargetFigures},
-    scenario::{Axis, Mode, Workload},
+    scenario::{BatchAs, Driver, Mode, Workload},
+    security,
     settings::first_broken,
 };
 
@@ -23,17 +31,34 @@ const DISK_WAIT_MAX: Duration = Duration::from_secs(2);
 /// About how long it takes to set up and to check one load.
 const OVERHEAD: Duration = Duration::from_millis(600);
 
-/// The lengths of the loads of an exploration.
-struct Plan<'s> {
-    scenario: &'s Workload,
-    question: Question,
-    axes: Vec<Axis>,
+/// The warm-up of a continuous run, in which a JVM compiles the client.
+const CONTINUOUS_WARMUP_S: u64 = 10;
+
+/// The replicas with which the price of `acks` is measured.
+const PRICE_REPLICAS: i16 = 3;
+
+/// How the notice about loads with errors starts.
+const FAILED: &str = "some settings failed";
+
+/// The defaults of librdkafka that other loads replace with Java's, to make the clients comparable.
+const LIBRDKAFKA_DEFAULTS: [&str; 3] = [
+    "queue.buffering.max.kbytes=1048576",
+    "queue.buffering.max.messages=100000",
+    "partitioner=consistent_random",
+];
+
+/// The loads of an exploration.
+struct Plan {
+    scenario: Workload,
+    search: Search,
     /// The measured seconds of a short load, which has enough records for the percentile.
     short_s: u64,
+    /// Why the real client does not run.
+    no_client: Option<String>,
 }
 
-impl<'s> Plan<'s> {
-    fn new(scenario: &'s Workload, question: Question) -> Result<Self> {
+impl Plan {
+    fn new(scenario: &Workload, mut question: Question) -> Result<Self> {
         let rate = scenario.points()?[0].1.rate;
         let Question { max_latency_ms, percentile, .. } = question;
         first_broken(&[
@@ -71,16 +96,55 @@ impl<'s> Plan<'s> {
             scenario.consumers > 0 || axes[0].1.iter().all(|acks| acks != "0"),
             "acks=0 is judged end to end, which needs a consumer; use --consumers 1 or other acks",
         )])?;
-        Ok(Self { scenario, question, axes, short_s })
+        if question.confirm_duration_s > 0 {
+            question.confirm_duration_s = question.confirm_duration_s.max(short_s);
+        }
+        let (present, may_keep) = scenario.present(&axes);
+        // Java reserves a whole batch.size for each batch, and librdkafka only what it needs.
+        let mut batch_sizes: Vec<usize> = match scenario.client() {
+            BatchAs::Java => axes[1].1.iter().filter_map(|it| it.parse().ok()).collect(),
+            BatchAs::Librdkafka => vec![scenario.batch_size_bytes],
+        };
+        batch_sizes.sort_unstable();
+        let search = Search { axes, question, present, may_keep, batch_sizes };
+        let plan = Self { scenario: scenario.clone(), search, short_s, no_client: None };
+        plan.check(scenario.driver).map(|_| plan)
+    }
+
+    /// One second of the present settings, to find errors. With `acks=0` a producer would see none.
+    fn check(&self, driver: Driver) -> Result<Workload> {
+        let acks = self.search.axes[0].1[0].as_str().max("1");
+        let load = self.scenario.trial(&self.search.present_with(acks))?;
+        let load = Workload { driver, warmup_s: 0, duration_s: 1, repetitions: 1, ..load };
+        load.validate().map(|()| load)
+    }
+
+    /// The load that measures `settings` in `phase`.
+    fn load(&self, phase: Phase, settings: &[String]) -> Result<Workload> {
+        let mut load = self.timed(phase, self.scenario.trial(settings)?);
+        if phase == Phase::Continuous && self.no_client.is_none() {
+            load.driver = load.client().driver();
+        }
+        if load.driver == Driver::Librdkafka && phase != Phase::Maximum {
+            load.producer_property.splice(..0, LIBRDKAFKA_DEFAULTS.map(str::to_owned));
+        }
+        Ok(load)
     }
 
     /// `scenario` with the length and the repetitions of `phase`.
     fn timed(&self, phase: Phase, scenario: Workload) -> Workload {
-        let duration_s = self.short_s;
+        let (duration_s, long_s) = (self.short_s, self.search.question.confirm_duration_s);
         match phase {
             Phase::Screening => Workload { duration_s, repetitions: 1, ..scenario },
             Phase::Effect => Workload { duration_s, ..scenario },
             Phase::Confirmation => Workload { duration_s: 2 * duration_s, ..scenario },
+            Phase::Price => Workload { duration_s, warmup_s: scenario.warmup_s.max(1), ..scenario },
+            Phase::Continuous => Workload {
+                duration_s: long_s,
+                warmup_s: scenario.warmup_s.max(CONTINUOUS_WARMUP_S.min(long_s / 6)),
+                repetitions: 1,
+                ..scenario
+            },
             Phase::Maximum => Workload {
                 mode: Mode::Saturate,
                 duration_s: 3 * scenario.duration_s,
@@ -94,7 +158,7 @@ impl<'s> Plan<'s> {
     /// The number of loads on each target, and their length without the time between them.
     fn extent(&self) -> (u32, Duration) {
         let (mut loads, mut length) = (0, Duration::ZERO);
-        for (phase, points) in advice::expected_points(&self.axes, self.question) {
+        for (phase, points) in self.search.expected_points() {
             let load = self.timed(phase, self.scenario.clone());
             let count = u32::try_from(points).unwrap_or(0) * load.repetitions;
             (loads, length) = (loads + count, length + load.end() * count);
@@ -123,44 +187,114 @@ impl Runner<'_> {
         let each = plan.extent().1;
         let mut found = self.begin(scenario, Some(self.targets.iter().map(|_| each).sum()))?;
         self.disks.shorten(DISK_WAIT_MAX);
+        let plan = self.checked(plan)?;
         let names: Vec<&str> = self.targets.iter().map(|it| it.name.as_str()).collect();
         let mut points = Vec::new();
         let mut measure = |phase, trials: &[Trial], points: &mut Vec<TargetFigures>| {
             self.measure_trials(&plan, (phase, trials), points, &mut found)
         };
         let (mut advice, outcome) =
-            advice::explore(&plan.axes, question, &names, &mut points, &mut measure);
+            advice::explore(&plan.search, &names, &mut points, &mut measure);
         match outcome {
             Err(error) if points.is_empty() => return Err(error),
             Err(error) if error == interrupted() => self.note_cut(&mut found),
             Err(error) => {
+                advice
+                    .recommendations
+                    .retain(|it| points[it.point].phase == Some(Phase::Continuous));
                 found.result.valid = false;
                 found.result.invalid_reason = Some(format!("the exploration stopped: {error}"));
             }
             Ok(()) => {}
         }
-        advice::write_properties(&mut advice, &points, scenario);
         (found.result.targets, found.result.advice) = (points, Some(advice));
         let mut found = self.end(found, scenario);
-        // The lengths differ from phase to phase, and the report shows the values.
-        let lengths =
-            format!(" for {} s after {} s of warm-up", scenario.duration_s, scenario.warmup_s);
-        let load = &mut found.result.manifest.load;
-        *load = load.split("; varying").next().unwrap_or_default().replace(&lengths, "");
+        found.result.manifest.load = label(&found.result.manifest.load, scenario);
+        advice::write_properties(&mut found.result, &plan.scenario, plan.no_client.as_deref());
         Ok(found)
+    }
+
+    /// Tries the present settings on each target, and then the real client, so that an error ends
+    /// the run before the search. Returns the plan for the topic and the client that were found.
+    fn checked(&mut self, plan: Plan) -> Result<Plan> {
+        let (load, question) = (plan.check(plan.scenario.driver)?, plan.search.question);
+        let mut partitions = 1;
+        for target in 0..self.targets.len() {
+            partitions = partitions.max(self.try_load(&load, target)?.topic.partitions.len());
+        }
+        let real = load.client().driver();
+        let no_client = match plan.check(real) {
+            _ if real == load.driver || question.confirm_duration_s == 0 => None,
+            _ if question.no_real_client => Some("--no-real-client".to_owned()),
+            Err(unsupported) => unsupported.to_string().split(';').next().map(str::to_owned),
+            Ok(load) => match self.try_load(&load, 0) {
+                Ok(_) => None,
+                Err(error) => Some(driver::why_unavailable(real, &error).ok_or(error)?),
+            },
+        };
+        let partitions = i32::try_from(partitions).unwrap_or(i32::MAX);
+        Ok(Plan { no_client, ..Plan::new(&Workload { partitions, ..plan.scenario }, question)? })
+    }
+
+    /// Runs a load that only has to work.
+    fn try_load(&mut self, scenario: &Workload, target: usize) -> Result<Measurement> {
+        let load = self.measure(scenario, target)?;
+        match failure(&load) {
+            _ if load.cut_at.is_some() => Err(interrupted()),
+            Some(cause) => Err(ClientError::invalid(cause).during(&self.targets[target].name)),
+            None => Ok(load),
+        }
+    }
+
+    /// The load of `trial`. The price of `acks` gets three replicas if the target has the brokers
+    /// and the user has chosen neither a topic nor a replication factor.
+    fn load_of(&self, plan: &Plan, phase: Phase, trial: &Trial) -> Result<Workload> {
+        let mut load = plan.load(phase, &trial.settings)?;
+        if phase == Phase::Price && load.topic.is_empty() && load.replication_factor < 0 {
+            let servers = &self.targets[trial.target].servers;
+            let mut admin = security::admin(servers, &load.producer_security().build()?)?;
+            let topic = NewTopic {
+                partitions: 1,
+                replication_factor: PRICE_REPLICAS,
+                ..NewTopic::new(format!("{TEMPORARY_TOPIC}replicas"))
+            };
+            // This only validates. Per-core listeners look like brokers, so counting would not do.
+            if admin.create_topic(&topic, true).is_ok() {
+                load.replication_factor = PRICE_REPLICAS;
+            }
+        }
+        Ok(load)
+    }
+
+    /// Decides whether the search can go on after a load of `trial` has failed for `cause`. It can
+    /// if the present settings still work, unless a continuous run has met a rare error.
+    fn after_failure(
+        &mut self,
+        plan: &Plan,
+        (phase, trial): (Phase, &Trial),
+        cause: &str,
+    ) -> Result<String> {
+        let name = &self.targets[trial.target].name;
+        let notice = format!("{name} with {}: {cause}", trial.settings.join(" "));
+        // Other clients report only a text. A timeout means that the settings are too slow.
+        let is_timeout =
+            ["timeout", "timed out"].iter().any(|it| cause.to_lowercase().contains(it));
+        if phase == Phase::Continuous && !is_timeout {
+            return Err(ClientError::invalid(notice));
+        }
+        self.try_load(&plan.check(plan.scenario.driver)?, trial.target).map(|_| notice)
     }
 
     /// Adds a point for each trial. Each repetition measures all trials, in alternating directions,
     /// so that a slow minute of the host does not count against one of them.
     fn measure_trials(
         &mut self,
-        plan: &Plan<'_>,
+        plan: &Plan,
         (phase, trials): (Phase, &[Trial]),
         points: &mut Vec<TargetFigures>,
         found: &mut Recorded,
     ) -> Result<()> {
-        let scenarios =
-            trials.iter().map(|it| Ok(plan.timed(phase, plan.scenario.at(&it.settings)?)));
+        let scenarios = trials.iter().map(|it| self.load_of(plan, phase, it));
         let scenarios: Vec<Workload> = scenarios.collect::<Result<_>>()?;
         let repetitions = scenarios.first().map_or(0, |it| it.repetitions);
         let mut loads: Vec<Vec<Measurement>> = trials.iter().map(|_| Vec::new()).collect();
@@ -176,12 +310,18 @@ impl Runner<'_> {
                 if load.cut_at.is_some() {
                     return Err(interrupted());
                 }
+                if let Some(cause) = failure(&load) {
+                    let notice = self.after_failure(plan, (phase, trial), &cause)?;
+                    if !found.result.notices.iter().any(|it| it.contains(FAILED)) {
+                        found.result.notices.push(format!("{FAILED}, first on {notice}"));
+                    }
+                }
                 loads[at].push(load);
                 if repetition == repetitions {
                     let (name, loads) =
                         (&self.targets[trial.target].name, std::mem::take(&mut loads[at]));
-                    let mut point =
-                        judged(name, scenario, &loads, plan.question).at_point(&trial.settings);
+                    let mut point = judged(name, scenario, &loads, plan.search.question)
+                        .at_point(&trial.settings);
                     (point.name, point.phase) =
                         (format!("{} ({})", point.name, phase.name()), Some(phase));
                     note(&point, scenario, &loads, found);
@@ -191,6 +331,26 @@ impl Runner<'_> {
         }
         Ok(())
     }
+}
+
+/// The `usual` label of `scenario`, without the parts that differ from load to load.
+fn label(usual: &str, scenario: &Workload) -> String {
+    let parts = [
+        format!(" for {} s after {} s of warm-up", scenario.duration_s, scenario.warmup_s),
+        format!(", max.in.flight.requests.per.connection={}", scenario.max_in_flight),
+        format!(", {} driver", scenario.driver),
+        format!(" batching as {}", scenario.client()),
+    ];
+    let fixed = usual.split("; varying").next().unwrap_or_default().to_owned();
+    parts.iter().fold(fixed, |text, part| text.replace(part, ""))
+}
+
+/// Why a client of `load` gave up.
+fn failure(load: &Measurement) -> Option<String> {
+    let has_failed = load.acks.first_error.is_some()
+        || load.handed.refused.is_some()
+        || load.read.iter().any(|it| it.failure.is_some());
+    has_failed.then(|| verdict::broken(load, &verdict::fate(load))).flatten()
 }
 
 /// The figures of `loads`, with the latency of each that is held against the limit.
@@ -207,6 +367,8 @@ fn judged(
         let latency = end_to_end.as_ref().unwrap_or(&load.acks.times.ack);
         let us = microseconds(latency.at(question.percentile / 100.0));
         repetition.judged_latency_us = (latency.count() > 0).then_some(us);
+        *point.records_over_limit.get_or_insert(0) +=
+            latency.rows(&[0.0, question.max_latency_ms * 1e3])[1];
         // A late send is part of the latency, so it does not count a second time.
         if us <= question.max_latency_ms * 1e3
             && verdict::broken(load, &verdict::fate(load)).is_none()
@@ -222,6 +384,15 @@ fn judged(
     if let Some(reason) = growth::reason(&trends) {
         point.valid = false;
         point.invalid_reason.get_or_insert(reason);
+    }
+    // A rate above a quota builds a backlog, however slowly.
+    if let Some(throttling) = point.throttling.as_ref().filter(|_| scenario.mode == Mode::Paced) {
+        point.valid = false;
+        point.invalid_reason = Some(format!(
+            "the broker throttled the producers for up to {} ms at a time; raise the quota, lower \
+             the rate or compress",
+            throttling.longest_ms
+        ));
     }
     point
 }
@@ -255,7 +426,7 @@ fn note(point: &TargetFigures, scenario: &Workload, loads: &[Measurement], found
     if scenario.acks != "0" && fates.any(|it| it.delivery.lost + it.lost_in_warmup > 0) {
         found.invalidate(point);
     }
-    if point.phase == Some(Phase::Confirmation) {
+    if matches!(point.phase, Some(Phase::Confirmation | Phase::Continuous)) {
         found.add_logs(&point.name, scenario, loads);
     }
     found.note_differences(scenario, loads);

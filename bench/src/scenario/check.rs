@@ -10,7 +10,7 @@ use millrace_net::client::{
     transaction::TransactionConfig,
 };
 
-use super::{Driver, Durability, Mode, Pattern, Workload};
+use super::{BatchAs, Driver, Durability, Mode, Pattern, Workload};
 use crate::{
     compression,
     limit::Limit,
@@ -77,6 +77,7 @@ impl Workload {
             ),
         ];
         first_broken(&rules)?;
+        self.validate_client_version()?;
         self.validate_backlog()?;
         records::validate(self)?;
         self.validate_topics()?;
@@ -119,6 +120,24 @@ impl Workload {
             ),
         ])?;
         queue::config("", "", &self.consumer_property).map(drop)
+    }
+
+    /// The version becomes the name of a folder and an argument of Maven.
+    fn validate_client_version(&self) -> Result<()> {
+        if self.client_version.is_empty() {
+            return Ok(());
+        }
+        let parts: Vec<_> = self.client_version.split('.').map(str::parse::<u8>).collect();
+        first_broken(&[
+            (
+                self.client() == BatchAs::Java,
+                "only the Java client's version can be chosen; remove --client-version",
+            ),
+            (
+                matches!(parts[..], [Ok(3..), Ok(_), Ok(_)]),
+                "--client-version must be 3.0.0 or later, with three numbers, such as 3.9.1",
+            ),
+        ])
     }
 
     fn validate_topics(&self) -> Result<()> {

@@ -9,7 +9,7 @@ use millrace_net::client::{
 };
 
 use super::{
-    Effort, Overrides, Pattern, Scenario, Workload, driver_file, library, openmessaging,
+    Effort, Overrides, Pattern, Scenario, Workload, driver_file, library, openmessaging, present,
     yaml::Document,
 };
 use crate::arrivals::read_trace;
@@ -63,9 +63,24 @@ impl Inputs {
         words: &[&str],
         flags: &Overrides,
         security: &SecuritySettings,
-        (max_latency_ms, effort): (f64, Effort),
+        tuning: (f64, Effort),
     ) -> Result<Self> {
-        Self::read_prepared(words, Some(flags), security, Some((max_latency_ms, effort)))
+        Self::read_for_tuning_from(words, flags, security, tuning, None)
+    }
+
+    /// As [`Inputs::read_for_tuning`]. The exploration starts from the producer settings in the
+    /// properties file `present`, which the flags override.
+    ///
+    /// # Errors
+    /// As [`Inputs::read`].
+    pub fn read_for_tuning_from(
+        words: &[&str],
+        flags: &Overrides,
+        security: &SecuritySettings,
+        (max_latency_ms, effort): (f64, Effort),
+        present: Option<&Path>,
+    ) -> Result<Self> {
+        Self::read_prepared(words, Some(flags), security, Some((max_latency_ms, effort, present)))
     }
 
     /// `tuning` changes the load of the files before the flags do.
@@ -73,7 +88,7 @@ impl Inputs {
         words: &[&str],
         flags: Option<&Overrides>,
         security: &SecuritySettings,
-        tuning: Option<(f64, Effort)>,
+        tuning: Option<(f64, Effort, Option<&Path>)>,
     ) -> Result<Self> {
         let (mut scenarios, mut drivers, mut notices) = (Vec::new(), Vec::new(), Vec::new());
         for word in words {
@@ -110,8 +125,11 @@ impl Inputs {
             scenario = scenario.with_security(security);
         }
         let mut narrowed = None;
-        if let Some((max_latency_ms, effort)) = tuning {
-            scenario.prepare_tuning(max_latency_ms, effort);
+        if let Some((max_latency_ms, effort, file)) = tuning {
+            let flagged = with_flags(scenario.clone())?.0;
+            let settings = file.map(|it| present::read(it, flagged.client(), &mut notices));
+            scenario.prepare_tuning(max_latency_ms, effort, flagged.client());
+            scenario.start_from(settings.transpose()?.unwrap_or_default(), flagged);
             narrowed = scenario.narrow_acks(&with_flags(scenario.clone())?.0);
         }
         let (mut scenario, mut conflicts) = with_flags(scenario)?;

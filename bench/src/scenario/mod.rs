@@ -15,6 +15,7 @@ mod inputs;
 mod library;
 mod openmessaging;
 mod overrides;
+mod present;
 mod rate_steps;
 mod sweep;
 mod transactions;
@@ -142,6 +143,7 @@ pub enum Assignment {
 /// earlier releases can replay it.
 const ADDED_KEYS: &[&str] = &[
     "batch_as",
+    "client_version",
     "rate_steps",
     "record_sizes",
     "payload",
@@ -310,9 +312,13 @@ pub struct Workload {
     /// Client library that generates the load
     #[arg(long, value_enum)]
     pub driver: Driver,
-    /// The client whose batches and requests the native driver imitates
-    #[arg(long, value_enum, value_name = "CLIENT")]
+    /// The client whose batches and requests the native driver imitates, and for which `tune`
+    /// gives advice
+    #[arg(long, visible_alias = "client", value_enum, value_name = "CLIENT")]
     pub batch_as: BatchAs,
+    /// The version of the real Java client, such as 3.9.1 [default: that of the `kafka` target]
+    #[arg(long, value_name = "VERSION")]
+    pub client_version: String,
     /// How the load generator waits for the next record
     #[arg(long, value_enum)]
     pub pacer: Pacer,
@@ -373,6 +379,7 @@ impl Default for Workload {
             consumer_property: Vec::new(),
             driver: Driver::Native,
             batch_as: BatchAs::Java,
+            client_version: String::new(),
             pacer: Pacer::Sleep,
             seed: 1,
             faults: Vec::new(),

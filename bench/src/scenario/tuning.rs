@@ -3,7 +3,7 @@
 use millrace_engine::text::split_setting;
 use millrace_net::client::error::{ClientError, Result};
 
-use super::{Content, Design, Mode, Workload, conflicts::PRODUCER_FIELDS, setting_name};
+use super::{BatchAs, Content, Design, Mode, Workload, conflicts::PRODUCER_FIELDS, setting_name};
 use crate::settings::setting;
 
 /// The values of `linger.ms` from which those are chosen that fit a latency limit.
@@ -12,13 +12,19 @@ const LINGERS_MS: [u32; 9] = [1, 2, 10, 20, 50, 100, 200, 500, 1_000];
 /// The values of `acks` that are explored unless a flag chooses others.
 const ALL_ACKS: &str = "all,1,0";
 
+const BUFFER: &str = "buffer.memory";
+
+/// The most `buffer.memory` that is advised for all producers together, which is half of the Java
+/// driver's heap.
+const BUFFERS_MAX_BYTES: usize = 512 << 20;
+
 /// How much is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Effort {
-    /// About five minutes for each target.
+    /// About eight minutes for each target.
     Full,
-    /// About two minutes, with fewer values and repetitions, and no warm-up.
+    /// About four minutes, with fewer values and repetitions, and no warm-up.
     Quick,
 }
 
@@ -35,9 +41,13 @@ fn lingers(max_latency_ms: f64) -> String {
     values.map(|ms| ms.to_string()).join(",")
 }
 
+fn names_buffer(settings: &[String]) -> bool {
+    settings.iter().any(|it| it.trim_start_matches("producer:").starts_with(BUFFER))
+}
+
 impl Workload {
     /// Replaces the lengths and the sweep of a scenario with those of an exploration.
-    pub(super) fn prepare_tuning(&mut self, max_latency_ms: f64, effort: Effort) {
+    pub(super) fn prepare_tuning(&mut self, max_latency_ms: f64, effort: Effort, client: BatchAs) {
         if self.name == Self::default().name {
             "producer-settings".clone_into(&mut self.name);
             if self.random_bytes_ratio == 1.0 && self.payload == Content::Random {
@@ -49,6 +59,11 @@ impl Workload {
                 ("16384,65536,262144", lingers(max_latency_ms), "none,lz4,snappy,zstd,gzip", 1, 3)
             }
             Effort::Quick => ("16384,131072", "0,5".to_owned(), "none,lz4", 0, 2),
+        };
+        let batches = match (client, effort) {
+            (BatchAs::Java, _) => batches,
+            (BatchAs::Librdkafka, Effort::Full) => "16384,131072,1000000",
+            (BatchAs::Librdkafka, Effort::Quick) => "16384,1000000",
         };
         self.vary = vec![
             format!("acks={ALL_ACKS}"),
@@ -79,7 +94,7 @@ impl Workload {
     }
 
     /// Whether any point has `enable.idempotence=true`. Varied values win over a property.
-    fn asks_for_idempotence(&self) -> bool {
+    pub(super) fn asks_for_idempotence(&self) -> bool {
         let settings = self.producer_property.iter().chain(&self.vary);
         let last = settings
             .filter_map(|it| split_setting(it))
@@ -91,6 +106,44 @@ impl Workload {
     pub(crate) fn at(&self, settings: &[String]) -> Result<Self> {
         let mut points = Self { vary: settings.to_vec(), ..self.clone() }.points()?;
         Ok(points.swap_remove(0).1)
+    }
+
+    /// The load at these `settings`, with enough `buffer.memory` unless they name one.
+    pub(crate) fn trial(&self, settings: &[String]) -> Result<Self> {
+        let mut load = self.at(settings)?;
+        if let Some(bytes) = load.lacking_buffer().filter(|_| !names_buffer(settings)) {
+            load.producer_property.push(format!("{BUFFER}={bytes}"));
+        }
+        Ok(load)
+    }
+
+    /// The `buffer.memory` that a Java producer needs, if it has less. It reserves a whole
+    /// `batch.size` for each batch, and sends batches early if memory runs out. With keys, each
+    /// partition has one batch that fills and one in flight.
+    fn lacking_buffer(&self) -> Option<usize> {
+        let producers = self.producers.max(1);
+        let partitions = u64::from(self.partitions.unsigned_abs()).min(self.keys.max(1));
+        let batches = 2 * partitions * u64::from(self.topics.div_ceil(producers));
+        let needed = usize::try_from(batches).ok()?.saturating_mul(self.batch_size_bytes);
+        let needed = needed.min(BUFFERS_MAX_BYTES / producers as usize);
+        let present = self.producer("").ok()?.buffer_memory;
+        (self.client() == BatchAs::Java && needed > present).then_some(needed)
+    }
+
+    /// The present value of each of `axes` that has one, and whether `buffer.memory` is enough for
+    /// them. If it is not, they name it, so that their trial runs with it.
+    pub(crate) fn present(&self, axes: &[Axis]) -> (Vec<String>, bool) {
+        let setting = |(name, _): &Axis| {
+            if PRODUCER_FIELDS.iter().any(|it| it.0 == name) {
+                return Some(format!("{name}={}", self.field_value(name)));
+            }
+            Some(format!("{name}={}", self.property(name.trim_start_matches("producer:"))?))
+        };
+        let mut settings: Vec<String> = axes.iter().filter_map(setting).collect();
+        let is_short = self.lacking_buffer().is_some() && !names_buffer(&self.vary);
+        let config = self.producer("").ok().filter(|_| is_short);
+        settings.extend(config.map(|it| format!("{BUFFER}={}", it.buffer_memory)));
+        (settings, !is_short)
     }
 
     /// What is explored: `acks`, `batch.size`, `linger.ms` and `compression.type`, each with at
@@ -138,9 +191,23 @@ mod tests {
     }
 
     #[test]
+    fn only_keyed_java_batches_need_more_memory_and_the_present_settings_do_not_get_it() {
+        let (partitions, batch_size_bytes) = (200, 256 << 10);
+        let load = Workload { keys: 10_000, partitions, batch_size_bytes, ..Workload::default() };
+        let (present, is_enough) = load.present(&load.axes().expect("none vary"));
+        let buffer = |settings: &[String]| {
+            load.trial(settings).and_then(|it| it.producer("")).expect("valid").buffer_memory >> 20
+        };
+        assert_eq!((buffer(&[]), buffer(&present), is_enough), (100, 32, false));
+        for other in ["keys=0", "batch.size=64k", "batch_as=librdkafka"] {
+            assert_eq!(buffer(&[other.to_owned()]), 32, "{other}");
+        }
+    }
+
+    #[test]
     fn a_later_vary_replaces_an_axis_and_the_safest_acks_comes_first() {
         let mut load = Workload::default();
-        load.prepare_tuning(20.0, Effort::Quick);
+        load.prepare_tuning(20.0, Effort::Quick, BatchAs::Java);
         load.vary.extend(["batch-size=1k,1024,2k".to_owned(), "acks=0,-1".to_owned()]);
         let axes = load.axes().expect("producer settings");
         assert_eq!([&axes[0].1, &axes[1].1], [&["all", "0"], &["1024", "2048"]]);

@@ -5,7 +5,7 @@ use std::{
     cell::Cell,
     fs,
     io::{self, IsTerminal, Write},
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::atomic::Ordering,
     time::{Duration, Instant},
 };
@@ -70,14 +70,19 @@ pub struct Limited {
 
 /// The same, and what the producer settings are to achieve.
 #[derive(Debug, Args)]
-#[command(after_help = "This explores batch.size, linger.ms, acks and compression.type, in about \
-    five minutes for each target. Without a target it starts a broker. --vary replaces the values \
-    of a setting, and a flag such as --acks fixes it. Exit code 4 means that no settings keep the \
-    limit with the safest acks.")]
+#[command(after_help = "This explores batch.size, linger.ms, acks and compression.type for the \
+    client that --client names, in about eight minutes for each target. A continuous run with the \
+    real client confirms the answer. Without a target it starts three nodes. --vary replaces the \
+    values of a setting, and a flag such as --acks fixes it. Exit code 4 means that no settings \
+    keep the limit with the safest acks.")]
 pub struct Tune {
     #[command(flatten)]
     question: Question,
-    /// Try fewer values with fewer repetitions, in about two minutes
+    /// Properties file with your producer's present settings, which others have to beat [default:
+    /// the client's defaults]
+    #[arg(long, alias = "producer.config", value_name = "FILE")]
+    producer_config: Option<PathBuf>,
+    /// Try fewer values with fewer repetitions, in about four minutes
     #[arg(long)]
     quick: bool,
     #[command(flatten)]
@@ -195,10 +200,19 @@ impl Tune {
     /// Explores.
     pub fn run(mut self) -> Outcome {
         let effort = if self.quick { Effort::Quick } else { Effort::Full };
-        let (scenario, notices) =
-            self.run.scenario(Some((self.question.max_latency_ms, effort)))?;
+        let tuning = (self.question.max_latency_ms, effort, self.producer_config.as_deref());
+        let (scenario, notices) = self.run.scenario(Some(tuning))?;
         if !self.run.setup.names_a_target() {
-            self.run.setup.lineup.targets.push("millrace".to_owned());
+            let target = if scenario.replication_factor == 1 { "millrace" } else { "millrace-3" };
+            self.run.setup.lineup.targets.push(target.to_owned());
+        }
+        if self.question.confirm_duration_s > 0 && !self.question.no_real_client {
+            plan_tuning(&scenario, self.question)?;
+            notice!(
+                "millrace: the advice is for --client {}, which is downloaded on first use; that \
+                 can take a few minutes",
+                scenario.client()
+            );
         }
         self.run.setup.measure(&scenario, Purpose::Explore(self.question), notices)
     }
@@ -207,13 +221,18 @@ impl Tune {
 impl Run {
     /// Reads the files, and takes the driver file's address unless a flag names a target. Also
     /// returns the notices about conflicting settings.
-    fn scenario(&mut self, tuning: Option<(f64, Effort)>) -> Outcome<(Workload, Vec<String>)> {
+    fn scenario(
+        &mut self,
+        tuning: Option<(f64, Effort, Option<&Path>)>,
+    ) -> Outcome<(Workload, Vec<String>)> {
         let words = [&self.scenario, &self.driver_yaml, &self.driver_file];
         let words: Vec<&str> = words.into_iter().filter_map(Option::as_deref).collect();
         let security = self.setup.read_command_config()?;
         let flags = &self.setup.overrides;
         let inputs = match tuning {
-            Some(tuning) => Inputs::read_for_tuning(&words, flags, &security, tuning)?,
+            Some((limit_ms, effort, present)) => {
+                Inputs::read_for_tuning_from(&words, flags, &security, (limit_ms, effort), present)?
+            }
             None => Inputs::read_secured(&words, Some(flags), &security)?,
         };
         for line in inputs.notices() {

@@ -12,7 +12,7 @@ mod transactional;
 
 use std::{sync::Arc, time::Duration};
 
-use millrace_net::client::error::Result;
+use millrace_net::client::error::{ClientError, Result};
 pub use process::{Process, Processes, build};
 pub use settings::producer_settings;
 
@@ -21,7 +21,7 @@ use super::{
     layout::TopicPart,
     producers::Share,
 };
-use crate::{payload::Stamp, records::Records};
+use crate::{payload::Stamp, records::Records, scenario::Driver};
 
 /// What a client of a load is made from.
 #[derive(Clone, Copy)]
@@ -68,6 +68,12 @@ pub struct Arrival {
     pub readable: Option<Duration>,
     /// When the application had it.
     pub delivered: Duration,
+}
+
+/// The cause, if `error` says that `driver` could not be built or started. A worker sends only the
+/// text of an error.
+pub fn why_unavailable(driver: Driver, error: &ClientError) -> Option<String> {
+    Some(error.to_string().split_once(&format!("--driver {driver}: "))?.1.to_owned())
 }
 
 /// Connects producer `number`.

@@ -21,21 +21,26 @@ use crate::{
 
 const JAVA_HEAP_MIB: u32 = 1024;
 
+/// A driver, whether it has OpenSSL, and the version of its client if one was chosen.
+type Build = (Driver, bool, String);
+
 /// Those that have been needed so far.
 #[derive(Debug, Default)]
 pub struct Processes {
-    /// Each under its driver and whether it was built with OpenSSL.
-    running: Vec<((Driver, bool), Arc<Process>)>,
+    /// Each under its [`Build`].
+    running: Vec<(Build, Arc<Process>)>,
 }
 
 impl Processes {
-    /// That of `driver`; `None` for ours. Fails with what to install, or where its build's log is.
-    pub fn of(&mut self, driver: Driver, is_secured: bool) -> Result<Option<Arc<Process>>> {
-        let key = (driver, is_secured && driver == Driver::Librdkafka);
+    /// That of `scenario`; `None` for ours. Fails with what to install, or with its build's log.
+    pub fn of(&mut self, scenario: &Workload) -> Result<Option<Arc<Process>>> {
+        let (driver, is_secured) = (scenario.driver, scenario.is_secured());
+        let key =
+            (driver, is_secured && driver == Driver::Librdkafka, scenario.client_version.clone());
         if let Some((_, process)) = self.running.iter().find(|(known, _)| *known == key) {
             return Ok(Some(process.clone()));
         }
-        let Some(command) = command(driver, is_secured) else { return Ok(None) };
+        let Some(command) = command(scenario) else { return Ok(None) };
         let failed = |error| ClientError::invalid(format!("--driver {driver}: {error}"));
         let process = Arc::new(command.and_then(Process::start).map_err(failed)?);
         self.running.push((key, process.clone()));
@@ -45,14 +50,14 @@ impl Processes {
 
 /// Builds the driver of `scenario`, unless the cache has it.
 pub fn build(scenario: &Workload) -> io::Result<()> {
-    command(scenario.driver, scenario.is_secured()).transpose().map(drop)
+    command(scenario).transpose().map(drop)
 }
 
-fn command(driver: Driver, is_secured: bool) -> Option<io::Result<Command>> {
-    match driver {
+fn command(scenario: &Workload) -> Option<io::Result<Command>> {
+    match scenario.driver {
         Driver::Native => None,
-        Driver::Librdkafka => Some(librdkafka(is_secured)),
-        Driver::Java => Some(java()),
+        Driver::Librdkafka => Some(librdkafka(scenario.is_secured())),
+        Driver::Java => Some(java(&scenario.client_version)),
     }
 }
 
@@ -73,12 +78,15 @@ fn librdkafka(is_secured: bool) -> io::Result<Command> {
     Ok(Command::new(folder.join("target/release/librdkafka-driver")))
 }
 
-fn java() -> io::Result<Command> {
-    let kafka = Installation::fetch()?;
+fn java(version: &str) -> io::Result<Command> {
+    let (kafka, name) = match version {
+        "" => (Installation::fetch()?, "driver-java".to_owned()),
+        _ => (Installation::fetch_client(version)?, format!("driver-java-{version}")),
+    };
     let sources = [("Driver.java", include_str!("../../../drivers/Driver.java"))];
     let mut build = Command::new("javac");
     build.args(["-proc:none", "--release=17", "-cp"]).arg(kafka.lib().join("*")).arg("Driver.java");
-    let folder = cache::made("driver-java", &sources, &mut build)?;
+    let folder = cache::made(&name, &sources, &mut build)?;
     Ok(kafka.with_classes(&folder).java("Driver", JAVA_HEAP_MIB))
 }
 

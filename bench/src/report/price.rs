@@ -1,0 +1,86 @@
+//! The price of `acks`: loads that differ in nothing else.
+
+use super::{
+    chart::table,
+    markup::Element,
+    sweep::{self, LINGER},
+    units,
+};
+use crate::{
+    advice::judge::{acks_of, cpu_us, is_tie, latency_us},
+    result::TargetFigures,
+    spread::Spread,
+};
+
+/// One point for each `acks`, the safest first.
+pub struct Price<'r> {
+    points: Vec<&'r TargetFigures>,
+    percentile: f64,
+}
+
+fn median_us(point: &TargetFigures) -> Spread {
+    Spread::of(point.repetitions.iter().filter_map(|it| it.ack_p50_us))
+}
+
+impl<'r> Price<'r> {
+    pub fn new(points: Vec<&'r TargetFigures>, percentile: f64) -> Self {
+        Self { points, percentile }
+    }
+
+    /// What `acks=all` adds to `acks=1`.
+    pub fn sentence(&self) -> Option<String> {
+        let of = |acks: &str| self.points.iter().copied().find(|it| acks_of(it) == acks);
+        let (all, one) = (of("all")?, of("1")?);
+        let replicas = all.topic.get("replication.factor")?;
+        if replicas == "1" {
+            return Some(
+                "One replica cannot show it, because acks=all and acks=1 then wait for the same \
+                 write. Measure three replicas, for example with --targets millrace-3."
+                    .to_owned(),
+            );
+        }
+        let compared = |figure: fn(&TargetFigures) -> Spread| {
+            let (all, one) = (figure(all), figure(one));
+            let [with_all, with_one, by] =
+                [all.median, one.median, (all.median - one.median).abs()].map(units::duration);
+            let outcome = match is_tie(all, one) {
+                true => "a tie".to_owned(),
+                false if all.median > one.median => format!("{by} more"),
+                false => format!("{by} less"),
+            };
+            format!("{with_all} against {with_one} ({outcome})")
+        };
+        Some(format!(
+            "Compared with acks=1, the median is {}, and p{} is {}. Both had {replicas} replicas \
+             and equal settings, with linger.ms={}.{}",
+            compared(median_us),
+            self.percentile,
+            compared(latency_us),
+            sweep::value(&sweep::settings(all), LINGER)?,
+            if all.valid && one.valid { "" } else { " Some of these runs fell behind the rate." }
+        ))
+    }
+
+    /// The figures of all levels. `acks=0` can be compared only end to end.
+    pub fn table(&self) -> Option<Element> {
+        let row = |point: &&TargetFigures| {
+            let ack = |it: Spread| Some(it.median).filter(|_| acks_of(point) != "0");
+            let tails = point.repetitions.iter().filter_map(|it| it.end_to_end_p99_us);
+            let figures = [
+                ack(median_us(point)),
+                ack(latency_us(point)),
+                point.end_to_end_latency_us.as_ref().and_then(|it| it.p50),
+                Some(Spread::of(tails).median),
+                Some(cpu_us(point).median),
+            ];
+            let cells = figures.map(|it| units::or_missing(it, units::duration));
+            std::iter::once(format!("acks={}", acks_of(point))).chain(cells).collect()
+        };
+        let tail = format!("p{} ack", self.percentile);
+        let titles =
+            ["Level", "Median ack", &tail, "Median end-to-end", "p99 end-to-end", "CPU per record"];
+        let mut rows = vec![titles.map(str::to_owned).to_vec()];
+        rows.extend(self.points.iter().map(row));
+        (self.points.len() > 1).then(|| table(&rows))
+    }
+}
