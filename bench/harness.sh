@@ -220,7 +220,8 @@ start_kafka_cluster() {
 ## Runs
 
 # `millrace bench run`. A run that misses its schedule (exit code 3) is kept, and marked as invalid.
-bench_run() { "$millrace" bench run "$@" || [ $? = 3 ]; }
+# Without a terminal as its input, it asks no questions.
+bench_run() { "$millrace" bench run "$@" < /dev/null || [ $? = 3 ]; }
 
 # Path of a result.json.
 check_delivery() {
