@@ -39,7 +39,7 @@ for broker in "${brokers[@]}"; do targets+=(--targets "${address[$broker]}"); do
 # The benchmark rotates the targets, and waits for an idle disk before each run.
 bench() {
   "$millrace" bench run "${client_flags[@]}" --driver "$driver" --mode saturate \
-    --record-size 1024 --partitions 12 --acks all --batch-size 128k --linger-ms 5 --consumers 1 "$@"
+    --record-size 1024 --partitions 12 --acks all --batch-size 128k --linger-ms 5 --consumers 1 --yes "$@"
 }
 
 # Broker, seconds. Loads of at most 15 s keep the disk from filling up.

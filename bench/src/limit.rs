@@ -6,26 +6,57 @@ use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
 
 use crate::{
-    quantity::{self, Parsed},
+    latency::{self, BEYOND_MIN, Distribution},
+    quantity::{self, Parsed, Rate},
     report::units,
-    result::{Delivery, Latency, LimitCheck, TargetFigures},
+    result::{Delivery, LimitCheck, TargetFigures},
     scenario::Workload,
 };
 
-const FIGURES: &str = "expected p50, p90, p99, p99.9, p99.99, mean or max, which may follow \
+const FIGURES: &str = "expected a percentile such as p95 or p99.9, mean or max, which may follow \
     end-to-end. or commit., or else rate, lost, duplicated, reordered, failed or gap";
 
-type Statistic = fn(&Latency) -> Option<f64>;
+#[derive(Clone, Copy)]
+enum Statistic {
+    Percentile(f64),
+    Mean,
+    Max,
+}
 
-const STATISTICS: [(&str, Statistic); 7] = [
-    ("p50", |it| it.p50),
-    ("p90", |it| it.p90),
-    ("p99", |it| it.p99),
-    ("p99.9", |it| it.p99_9),
-    ("p99.99", |it| it.p99_99),
-    ("mean", |it| it.mean),
-    ("max", |it| it.max),
-];
+impl Statistic {
+    fn named(name: &str) -> Option<Self> {
+        let percent = match name {
+            "mean" | "avg" => return Some(Self::Mean),
+            "max" | "p100" => return Some(Self::Max),
+            "median" => 50.0,
+            "p999" => 99.9,
+            "p9999" => 99.99,
+            _ => name.strip_prefix('p')?.replace('_', ".").parse().ok()?,
+        };
+        (percent > 0.0 && percent < 100.0).then_some(Self::Percentile(percent))
+    }
+
+    /// In microseconds. As in a result, a percentile needs ten records beyond it.
+    fn of(self, latency: Option<&Distribution>) -> Option<f64> {
+        let latency = latency?;
+        match self {
+            Self::Mean => latency.published().mean,
+            Self::Max => latency.max_us(),
+            Self::Percentile(percent) => {
+                let one_in = (1e8 / (100.0 - percent)).round() / 1e6;
+                let is_supported = latency.count() as f64 >= BEYOND_MIN as f64 * one_in;
+                is_supported.then(|| latency::microseconds(latency.at(1.0 - 1.0 / one_in)))
+            }
+        }
+    }
+}
+
+/// The latencies of a target, of which its figures have only some percentiles.
+pub struct Latencies<'l> {
+    pub ack: &'l Distribution,
+    pub end_to_end: Option<Distribution>,
+    pub commit: Option<Distribution>,
+}
 
 #[derive(Clone, Copy)]
 enum Figure {
@@ -33,6 +64,7 @@ enum Figure {
     EndToEnd(Statistic),
     Commit(Statistic),
     Rate,
+    ByteRate,
     Count(fn(&Delivery) -> u64),
     /// The longest time without acknowledgements in any fault.
     Gap,
@@ -48,7 +80,7 @@ pub struct Limit<'t> {
 }
 
 fn figure(name: &str) -> Option<Figure> {
-    let statistic = |name: &str| STATISTICS.iter().find(|it| it.0 == name).map(|it| it.1);
+    let statistic = Statistic::named;
     Some(match (name, name.split_once('.')) {
         ("rate", _) => Figure::Rate,
         ("gap", _) => Figure::Gap,
@@ -85,9 +117,15 @@ impl<'t> Limit<'t> {
         let (name, rest) = (text[..at].trim(), &text[at..]);
         let value = rest.trim_start_matches(is_sign);
         let sign = &rest[..rest.len() - value.len()];
-        let figure = figure(&name.to_ascii_lowercase()).ok_or_else(|| refusal(text, FIGURES))?;
+        let mut figure =
+            figure(&name.to_ascii_lowercase()).ok_or_else(|| refusal(text, FIGURES))?;
         let (bound, signs) = match figure {
-            Figure::Rate => (quantity::rate(value), ["=", ">=", ">"]),
+            Figure::Rate => {
+                if Rate::bytes_in(value) > 0 {
+                    figure = Figure::ByteRate;
+                }
+                (Rate::parse(value).map(|it| it.records(1)), ["=", ">=", ">"])
+            }
             Figure::Count(_) => (quantity::count(value).map(|it| it as f64), ["=", "<=", "<"]),
             _ => (microseconds(value.trim()), ["=", "<=", "<"]),
         };
@@ -117,14 +155,16 @@ impl<'t> Limit<'t> {
         Err(refusal(self.text, cause))
     }
 
-    pub fn judge(&self, target: &TargetFigures) -> LimitCheck {
+    pub fn judge(&self, target: &TargetFigures, latencies: &Latencies<'_>) -> LimitCheck {
         let (measured, format): (_, fn(f64) -> String) = match self.figure {
-            Figure::Ack(of) => (of(&target.ack_latency_us), units::duration),
-            Figure::EndToEnd(of) => {
-                (target.end_to_end_latency_us.as_ref().and_then(of), units::duration)
-            }
-            Figure::Commit(of) => (target.commit_latency_us.as_ref().and_then(of), units::duration),
-            Figure::Rate => (Some(target.throughput_records_per_s), units::whole),
+            Figure::Ack(it) => (it.of(Some(latencies.ack)), units::duration),
+            Figure::EndToEnd(it) => (it.of(latencies.end_to_end.as_ref()), units::duration),
+            Figure::Commit(it) => (it.of(latencies.commit.as_ref()), units::duration),
+            // Rounded down, so that a rate that misses its limit never reads as the limit.
+            Figure::Rate => (Some(target.throughput_records_per_s), |it| {
+                if it < 100.0 { units::number(it) } else { units::whole(it.floor()) }
+            }),
+            Figure::ByteRate => (Some(target.throughput_bytes_per_s), units::bytes_per_s),
             Figure::Count(of) => (Some(of(&target.delivery) as f64), units::whole),
             Figure::Gap => {
                 let gaps =
@@ -132,7 +172,7 @@ impl<'t> Limit<'t> {
                 (gaps.reduce(f64::max), units::duration)
             }
         };
-        let is_least = matches!(self.figure, Figure::Rate);
+        let is_least = matches!(self.figure, Figure::Rate | Figure::ByteRate);
         let holds = measured.is_some_and(|it| {
             if it == self.bound { !self.is_strict } else { (it > self.bound) == is_least }
         });
@@ -152,24 +192,44 @@ mod tests {
     fn a_limit_is_a_maximum_except_for_the_rate_and_missing_data_misses_it() {
         let target = TargetFigures {
             throughput_records_per_s: 1_000.0,
-            ack_latency_us: Latency { p99: Some(1_500.0), ..Latency::default() },
+            throughput_bytes_per_s: 1e6,
             delivery: Delivery { duplicated: 2, ..Delivery::default() },
             ..TargetFigures::default()
         };
-        let holds = |text| Limit::parse(text).expect(text).judge(&target).holds;
+        let mut ack = Distribution::new();
+        (1..=1_000).for_each(|ns| ack.record(std::time::Duration::from_nanos(ns)));
+        let latencies = Latencies { ack: &ack, end_to_end: None, commit: None };
+        let holds = |text| Limit::parse(text).expect(text).judge(&target, &latencies).holds;
         assert_eq!(
-            ["p99=1.5ms", "P99 < 2 ms", "rate=1k", "rate>999", "lost=0"].map(holds),
-            [true; 5]
+            [
+                "p99=0.99us",
+                "p95=0.95us",
+                "rate=1MB/s",
+                "P99 < 2 ms",
+                "rate=1k",
+                "rate>999",
+                "lost=0"
+            ]
+            .map(holds),
+            [true; 7]
         );
-        let missed = ["p99<1500us", "rate>=1001", "duplicated=1", "p99.9=1s", "e2e.p99=1s"];
-        assert_eq!(missed.map(holds), [false; 5]);
+        let missed = [
+            "p99<0.99us",
+            "p95=0.94us",
+            "rate=1MiB/s",
+            "rate>=1001",
+            "duplicated=1",
+            "p99.9=1s",
+            "e2e.p99=1s",
+        ];
+        assert_eq!(missed.map(holds), [false; 7]);
     }
 
     #[test]
     fn a_bad_limit_is_refused_with_its_cause() {
         for (text, cause) in [
             ("p99", "a figure and a value"),
-            ("p95=1ms", "expected p50, p90"),
+            ("p101=1ms", "expected a percentile"),
             ("p99=20", "with its unit"),
             ("p99>20ms", "one of = <= <"),
             ("rate<5", "one of = >= >"),

@@ -32,7 +32,9 @@ const _: () = assert!(MIN_BYTES == size_of::<u128>());
 /// A number for a run, unlike that of any other whose records may lie in the same topic.
 #[must_use]
 pub fn new_run() -> u32 {
-    u32::try_from(RandomState::new().hash_one(0) >> 32).expect("half of the bits are left")
+    let random = u32::try_from(RandomState::new().hash_one(0) >> 32).expect("32 bits are left");
+    // Zero bytes would make a stamp resemble the integers of other formats.
+    u32::from_be_bytes(random.to_be_bytes().map(|byte| byte.max(1)))
 }
 
 /// What a record tells of itself.

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use millrace_engine::text::{parse_bytes, parse_count, parse_time};
 use serde::{Deserialize, Deserializer, de::Error};
 
@@ -45,6 +46,97 @@ pub fn rate(text: &str) -> Parsed<f64> {
     let text = text.trim().trim_end_matches("/s");
     let rate = text.parse().ok().or_else(|| Some(parse_count(text)? as f64));
     rate.ok_or_else(|| "expected records per second, such as 500, 0.5 or 20k".to_owned())
+}
+
+/// A rate per second, as it was typed.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Rate {
+    Records(f64),
+    Bytes(u64),
+}
+
+impl Rate {
+    pub fn parse(text: &str) -> Parsed<Self> {
+        let text = text.trim();
+        let amount =
+            ["/s", "/sec", "ps"].iter().find_map(|it| text.strip_suffix(it)).unwrap_or(text);
+        let bits = amount.strip_suffix("bit").or_else(|| text.strip_suffix("bps"));
+        let bytes = match bits {
+            Some(bits) => parse_bytes(&format!("{bits}B")).map(|it| it / 8),
+            None if ["Kb", "Mb", "Gb"].iter().any(|it| amount.ends_with(it)) => {
+                return Err("expected B for bytes or bit for bits, such as 50MB/s".to_owned());
+            }
+            None => parse_bytes(amount).filter(|_| amount.ends_with(['b', 'B'])),
+        };
+        bytes.map(Self::Bytes).or_else(|| rate(amount).ok().map(Self::Records)).ok_or_else(|| {
+            "expected records per second, such as 500 or 20k, or bytes, such as 50MB/s".to_owned()
+        })
+    }
+
+    /// The bytes per second of `text`, or 0 if it is no rate in bytes.
+    pub fn bytes_in(text: &str) -> u64 {
+        if let Ok(Self::Bytes(bytes)) = Self::parse(text) { bytes } else { 0 }
+    }
+
+    /// In records of this size, rounded up to whole ones from 100 on.
+    pub fn records(self, record_bytes: usize) -> f64 {
+        match self {
+            Self::Records(rate) => rate,
+            Self::Bytes(bytes) => {
+                let rate = bytes as f64 / record_bytes.max(1) as f64;
+                if rate < 100.0 { rate } else { rate.ceil() }
+            }
+        }
+    }
+
+    /// In records of 1 KiB, until their size is known.
+    fn provisional(text: &str) -> Parsed<f64> {
+        Ok(Self::parse(text)?.records(1_024))
+    }
+}
+
+/// Flags whose `--rate` also takes bytes per second.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct WithByteRate<T> {
+    /// Their rate is provisional if there is a `byte_rate`.
+    pub flags: T,
+    /// 0 unless `--rate` was given in bytes.
+    pub byte_rate: u64,
+}
+
+/// The bytes per second of `--rate`, or 0.
+pub(crate) fn byte_rate(matches: &ArgMatches) -> u64 {
+    matches.get_raw("rate").and_then(|mut it| it.next_back()?.to_str()).map_or(0, Rate::bytes_in)
+}
+
+fn accept_bytes(flag: Arg) -> Arg {
+    if flag.get_id() == "rate" {
+        flag.value_name("RATE").value_parser(Rate::provisional)
+    } else {
+        flag
+    }
+}
+
+impl<T: Args> Args for WithByteRate<T> {
+    fn augment_args(command: Command) -> Command {
+        T::augment_args(command).mut_args(accept_bytes)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        T::augment_args_for_update(command).mut_args(accept_bytes)
+    }
+}
+
+impl<T: FromArgMatches> FromArgMatches for WithByteRate<T> {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self { flags: T::from_arg_matches(matches)?, byte_rate: byte_rate(matches) })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.byte_rate = byte_rate(matches);
+        self.flags.update_from_arg_matches(matches)
+    }
 }
 
 /// Kafka's `acks` in one spelling, so that results can be compared. The client checks the value.
@@ -110,6 +202,10 @@ pub mod field {
         read(from, super::rate)
     }
 
+    pub(crate) fn any_rate<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
+        read(from, super::Rate::provisional)
+    }
+
     /// See [`super::acks`].
     pub fn acks<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
         read(from, super::acks)
@@ -129,6 +225,15 @@ mod tests {
         assert_eq!(sizes, [100, 100, 16_384, 16_384, 16_000, 1 << 20, 1_536].map(Ok));
         let rates = ["0.5", "2e4", "20k", "1.5M", "20k/s"].map(rate);
         assert_eq!(rates, [0.5, 2e4, 2e4, 1.5e6, 2e4].map(Ok));
+    }
+
+    #[test]
+    fn a_rate_may_be_in_bytes_or_bits() {
+        for text in ["50MB/s", "50 mb/sec", "0.05GB", "50MBps", "400Mbit/s", "400 Mbps"] {
+            assert_eq!(Rate::parse(text), Ok(Rate::Bytes(50_000_000)), "{text}");
+        }
+        assert_eq!(Rate::parse("50M/s"), Ok(Rate::Records(5e7)));
+        assert!(["50Mb/s", "50MB/h", "MB/s", "-1MB/s"].iter().all(|it| Rate::parse(it).is_err()));
     }
 
     #[test]

@@ -16,8 +16,14 @@ use millrace_net::client::{
 };
 
 use crate::{
-    latency::Distribution, quantity, random::Random, records::append_letters, security,
-    settings::first_broken, topic::Topic,
+    latency::Distribution,
+    preflight::{Access, Preflight, Volume},
+    quantity,
+    random::Random,
+    records::append_letters,
+    security,
+    settings::first_broken,
+    topic::Topic,
 };
 
 /// How long a record may take to come back, as in Kafka's tool.
@@ -54,6 +60,29 @@ pub struct RoundTrips {
 }
 
 impl RoundTrips {
+    /// Checks the permissions and the topic.
+    ///
+    /// # Errors
+    /// If the cluster cannot be reached, or a permission is missing.
+    pub fn preflight(&self, servers: &str, security: &ClientSecurity) -> Result<Preflight> {
+        let mut volume = Volume::default();
+        volume.add_records(
+            self.records as f64,
+            self.record_size.saturating_add(self.record_key_size),
+        );
+        let mut found = Preflight::new(&volume, servers);
+        found.check(&Access {
+            servers,
+            topics: std::slice::from_ref(&self.topic),
+            is_temporary: false,
+            admin: security,
+            writer: Some(security),
+            reader: Some(security),
+            has_groups: false,
+        })?;
+        Ok(found)
+    }
+
     /// Sends each record, waits until it has been read, and gives `print` the lines of Kafka's
     /// tool.
     ///

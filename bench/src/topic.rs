@@ -2,16 +2,21 @@
 
 use std::{
     collections::BTreeMap,
+    ops::Range,
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
 
 use millrace_net::client::{
-    admin::{Admin, ConfigEntry, ConfigSource, NewTopic, Resource},
+    admin::{Admin, ConfigEntry, ConfigSource, NewTopic, OffsetSpec, Resource},
     cluster::{PartitionInfo, TopicInfo},
     error::{ClientError, Kind, Result},
 };
 use serde::{Deserialize, Serialize};
+
+/// How the name of a topic or a group starts that is created for one load.
+pub const TEMPORARY_TOPIC: &str = "millrace-bench-";
 
 /// How long a topic that was made may be without leaders.
 const LEADERS_LIMIT: Duration = Duration::from_secs(60);
@@ -72,6 +77,28 @@ impl Topic {
         };
         format!("flush.messages={} ({meaning})", self.flush_messages)
     }
+}
+
+/// The names of `count` topics for the flag `--topic prefix`.
+pub fn names(prefix: &str, count: u32) -> Vec<String> {
+    let name = |number| if count == 1 { prefix.to_owned() } else { format!("{prefix}-{number}") };
+    (0..count).map(name).collect()
+}
+
+/// The partitions of `topic` that hold records, with their offsets.
+pub fn filled_partitions(admin: &mut Admin, topic: &TopicInfo) -> Result<Vec<(i32, Range<i64>)>> {
+    let name: Arc<str> = Arc::from(&*topic.name);
+    let places = topic.partitions.iter().map(|it| (name.clone(), it.partition)).collect();
+    let mut offsets = |spec| -> Result<Vec<_>> {
+        let all = admin.list_offsets_of(&places, spec)?.into_iter();
+        // A single lookup waits longer for a leader.
+        all.map(|((_, index), found)| {
+            Ok((index, found.or_else(|_| admin.list_offset(&name, index, spec))?.offset))
+        })
+        .collect()
+    };
+    let ends = offsets(OffsetSpec::Earliest)?.into_iter().zip(offsets(OffsetSpec::Latest)?);
+    Ok(ends.map(|(first, end)| (first.0, first.1..end.1)).filter(|it| !it.1.is_empty()).collect())
 }
 
 fn described(admin: &mut Admin, name: &str) -> Result<Option<TopicInfo>> {

@@ -42,7 +42,7 @@ pub fn done_saying(broker: &Broker, arguments: &[&str], input: &str) -> (String,
     let bootstrap = broker.bootstrap();
     let arguments = [arguments, &["--bootstrap-server", &bootstrap]].concat();
     let output = run(&arguments, input);
-    let said = String::from_utf8(output.stderr).expect("text");
+    let said = without_volume(str::from_utf8(&output.stderr).expect("text"));
     assert!(output.status.success(), "{arguments:?}: {said}");
     (String::from_utf8(output.stdout).expect("text"), said)
 }
@@ -50,10 +50,16 @@ pub fn done_saying(broker: &Broker, arguments: &[&str], input: &str) -> (String,
 /// The one line that a command failed with, which printed nothing.
 pub fn failed(arguments: &[&str], input: &str) -> String {
     let output = run(arguments, input);
-    let complaint = String::from_utf8_lossy(&output.stderr).into_owned();
+    let complaint = without_volume(&String::from_utf8_lossy(&output.stderr));
     assert_eq!(output.status.code(), Some(1), "{arguments:?}: {complaint}");
     assert!(output.stdout.is_empty(), "{arguments:?} printed something");
     assert_eq!(complaint.lines().count(), 1, "one line: {complaint}");
     assert!(complaint.starts_with("millrace: "), "{complaint}");
     complaint
+}
+
+/// Standard error without the line in which every benchmark states its volume.
+#[must_use]
+pub fn without_volume(said: &str) -> String {
+    said.split_inclusive('\n').filter(|it| !it.starts_with("millrace: will write to ")).collect()
 }

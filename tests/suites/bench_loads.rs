@@ -3,12 +3,12 @@
 use std::{collections::BTreeSet, fs};
 
 use millrace_bench::result::{RunFigures, TargetFigures};
-use millrace_tests::command::{done, failed};
+use millrace_tests::command::{done, failed, run};
 
 use crate::bench_workloads::{Bench, assert_delivered};
 
 /// Runs a load of one second, and returns its only target.
-fn load(bench: &Bench, flags: &str) -> TargetFigures {
+pub(crate) fn load(bench: &Bench, flags: &str) -> TargetFigures {
     bench.run(&flags.split(' ').collect::<Vec<_>>());
     let mut result = RunFigures::read(bench.path("out").as_ref()).expect("a result");
     let target = result.targets.remove(0);
@@ -110,6 +110,72 @@ fn a_bad_source_of_values_is_refused_with_its_cause() {
         assert!(said.contains(cause), "{flag}: {said}");
     }
     assert_eq!(done(&bench.broker, &["topics", "list"], ""), "", "sampling creates no topic");
+}
+
+#[test]
+fn binary_values_are_sent_byte_for_byte() {
+    let bench = Bench::start();
+    let (one, two) = (&b"\n\x03abc\x10\r"[..], &b"\0\0\0\0\x07\xff\r\n"[..]);
+    fs::create_dir(bench.path("all")).expect("our folder");
+    for (name, bytes) in [("all/one.pb", one), ("all/two", two), ("all/.DS_Store", b"hidden")] {
+        fs::write(bench.path(name), bytes).expect("our folder");
+    }
+    let server = format!("-b={}", bench.broker.bootstrap());
+    let read = |topic| {
+        run(&["consume", &server, "--topic", topic, "--from-beginning", "--exit-at-end"], "").stdout
+    };
+    load(
+        &bench,
+        &format!("--topic=all --partitions=1 --rate=2 --payload-file={}", bench.path("all")),
+    );
+    assert_eq!(read("all"), [one, b"\n", two, b"\n"].concat());
+    for (name, value) in [("one.pb", one), ("two", two)] {
+        let file = bench.path(&format!("all/{name}"));
+        done(
+            &bench.broker,
+            &["bench", "load", "--records=1", "--topic", name, "--payload-file", &file],
+            "",
+        );
+        assert_eq!(read(name), [value, b"\n"].concat());
+    }
+}
+
+#[test]
+fn a_payload_topic_lends_its_keys_and_partitions() {
+    let bench = Bench::start();
+    load(&bench, "--topic=even --partitions=5 --keys=40 --rate=200 --record-size=20");
+    let (result, output) = bench.run(&["--payload-topic=even", "--rate=2kB/s"]);
+    let label = &result.manifest.load;
+    assert!(label.contains("5 partitions") && label.ends_with(", 40 keys"), "{label}");
+    assert_eq!(result.targets[0].delivery.acknowledged, 100);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("pass --producers"));
+    load(&bench, "--topic=hot --partitions=2 --keys=9 --key-skew=2 --rate=2k --record-size=20");
+    let (result, _) = bench.run(&["--payload-topic=hot", "--rate=10", "--partitions=3"]);
+    let label = &result.manifest.load;
+    assert!(label.contains("3 partitions") && label.contains("9 keys with skew 1.9"), "{label}");
+}
+
+#[test]
+fn rates_in_bytes_any_percentile_and_the_settings_of_real_clients_are_accepted() {
+    let bench = Bench::start();
+    let flags = "--rate=20kB/s --record-size=100 --limit=p95=100s --limit=rate>=1B/s \
+                 --producer-property=send.buffer.bytes=1 --consumer-property=client.rack=a";
+    let target = load(&bench, flags);
+    assert_eq!(target.delivery.acknowledged, 200);
+    assert_eq!(Vec::from_iter(target.limits.iter().map(|it| it.holds)), [true; 2]);
+    assert!(bench.text("out/summary.md").contains("send.buffer.bytes has no effect"));
+    let file = bench.save("s.toml", "rate = '3MB/s'");
+    for (flags, volume) in [
+        (&["run", &file, "--record-size=500"][..], "30 MB in 60,000 records"),
+        (&["run", &file, "--rate=7"], " in 70 records"),
+        (&["sweep", "--vary=rate=1MB/s,2MB/s", "--vary=record-size=100,200"], "60 MB in 450,000"),
+        (&["run", "--rate-steps=8Mbit/s:4s,0:4s", "--record-size=100"], "6 MB in 60,000"),
+        (&["load", "--rate=1MB/s", "--record-size=100"], "10 MB in 100,000"),
+    ] {
+        let line = [&["bench"], flags, &["--dry-run", "--warmup=0", "--duration=10"]].concat();
+        let printed = done(&bench.broker, &line, "");
+        assert!(printed.contains(volume), "{flags:?}: {printed}");
+    }
 }
 
 const GROUPS: &str = "--assignment=group --subscriptions=2 --consumers=2 --partitions=4 --rate=200 \

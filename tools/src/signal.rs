@@ -15,7 +15,7 @@ use std::{
 };
 
 use signal_hook::{
-    consts::{SIGINT, SIGTERM},
+    consts::{SIGHUP, SIGINT, SIGTERM},
     flag,
     iterator::{Handle, Signals},
     low_level,
@@ -73,6 +73,19 @@ pub fn flag() -> io::Result<Arc<AtomicBool>> {
         // In this order: the first one finds the flag unset.
         flag::register_conditional_default(signal, stop.clone())?;
         flag::register(signal, stop.clone())?;
+    }
+    Ok(stop)
+}
+
+/// As [`flag()`], and a closed terminal sets it too, unless `nohup` ignores that.
+pub fn flag_with_hangup() -> io::Result<Arc<AtomicBool>> {
+    let (stop, status) =
+        (flag()?, std::fs::read_to_string("/proc/self/status").unwrap_or_default());
+    let ignored = status
+        .lines()
+        .find_map(|it| u64::from_str_radix(it.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    if ignored.is_some_and(|mask| mask & (1 << (SIGHUP - 1)) == 0) {
+        flag::register(SIGHUP, stop.clone())?;
     }
     Ok(stop)
 }

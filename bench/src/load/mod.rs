@@ -9,6 +9,7 @@
 mod consume;
 mod kafka;
 mod latency;
+mod preflight;
 mod produce;
 mod progress;
 mod report;
@@ -77,14 +78,14 @@ pub struct Load {
     /// Length of the unmeasured warm-up, in seconds
     #[arg(long, default_value_t = 0, value_name = "SECONDS", value_parser = quantity::seconds)]
     pub warmup: u64,
-    /// Records per second, sent on a fixed schedule (open loop) [default: as fast as possible
-    /// (closed loop)]
+    /// Records per second, or bytes such as 50MB/s, sent on a fixed schedule (open loop) [default:
+    /// as fast as possible (closed loop)]
     #[arg(long, value_name = "RECORDS/S", value_parser = quantity::rate)]
     pub rate: Option<f64>,
     /// Size of each record's value, in bytes
     #[arg(long, default_value_t = 1024, value_name = "BYTES", value_parser = quantity::bytes)]
     pub record_size: usize,
-    /// Pick each value at random from this file
+    /// Pick each value at random from this text file or directory; a binary file is one value
     #[arg(long, value_name = "FILE", conflicts_with = "record_size")]
     pub payload_file: Option<PathBuf>,
     /// Separator between the values in the payload file: plain text with \n, \r or \t, not a

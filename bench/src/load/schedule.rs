@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Load;
 
 /// How long a run without `--records` and `--duration` takes, in seconds.
-const DEFAULT_DURATION_S: u64 = 30;
+pub const DEFAULT_DURATION_S: u64 = 30;
 
 /// The schedule of a run.
 #[derive(Clone, Copy, Debug, PartialEq)]

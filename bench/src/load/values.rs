@@ -1,15 +1,14 @@
 //! What the records of a load hold.
 
-use std::ops::Range;
+use std::{ops::Range, path::Path};
 
-use millrace_engine::text::{self, FileKind};
 use millrace_net::client::error::{ClientError, Result};
 
 use super::{KeyDistribution, Load, Mode, PerfOptions};
 use crate::{
     payload::{MIN_BYTES, Payload, Stamp},
     random::Random,
-    records::append_letters,
+    records::{PayloadFile, append_letters},
 };
 
 /// The most letters that values are cut from. They far exceed a batch, so that none repeats in it.
@@ -22,8 +21,8 @@ pub enum Values {
     Stamped(Payload),
     /// Random capital letters, as Kafka's tool sends, and the part that was the last value.
     Letters(Vec<u8>, Range<usize>),
-    /// Any of these parts of the text, of which there is at least one.
-    Drawn(String, Vec<Range<usize>>, Random),
+    /// Any of these parts of the bytes, of which there is at least one.
+    Drawn(Vec<u8>, Vec<Range<usize>>, Random),
     /// The number of the record; this is the last.
     Counted(String),
 }
@@ -52,21 +51,8 @@ impl Values {
             }
             return Ok(Self::Stamped(Payload::new(run, load.record_size)));
         };
-        let text = text::read(path, FileKind::Payload)
-            .map_err(|error| ClientError::invalid(format!("--payload-file {error}")))?;
-        let delimiter = unescaped(&load.payload_delimiter).ok_or_else(|| {
-            ClientError::invalid("--payload-delimiter must be plain text, not a regular expression")
-        })?;
-        // Every line end of the text is an LF by now.
-        let delimiter = delimiter.replace("\r\n", "\n").replace('\r', "\n");
-        let mut start = 0;
-        let parts = text.split_terminator(&delimiter).map(|value| {
-            let part = start..start + value.len();
-            start = part.end + delimiter.len();
-            part
-        });
-        let parts = parts.collect();
-        Ok(Self::Drawn(text, parts, random))
+        let (bytes, parts) = of_file(load, path)?;
+        Ok(Self::Drawn(bytes, parts, random))
     }
 
     /// The value of the record that `stamp` describes.
@@ -80,7 +66,7 @@ impl Values {
             }
             Self::Drawn(text, parts, random) => {
                 let at = usize::try_from(random.draw() % parts.len() as u64);
-                &text.as_bytes()[parts[at.expect("below a length")].clone()]
+                &text[parts[at.expect("below a length")].clone()]
             }
             Self::Counted(text) => {
                 *text = stamp.sequence.to_string();
@@ -88,6 +74,41 @@ impl Values {
             }
         }
     }
+}
+
+/// The bytes of the payload file, and the place of each value in them. There is at least one.
+pub fn of_file(load: &Load, path: &Path) -> Result<(Vec<u8>, Vec<Range<usize>>)> {
+    let file = PayloadFile::read(path)?;
+    let delimiter = unescaped(&load.payload_delimiter).ok_or_else(|| {
+        ClientError::invalid("--payload-delimiter must be plain text, not a regular expression")
+    })?;
+    let values = match file {
+        // Every line end of the text is an LF by now.
+        PayloadFile::Text(text) => {
+            return Ok(split(text.into(), &delimiter.replace("\r\n", "\n").replace('\r', "\n")));
+        }
+        PayloadFile::Binary(bytes) if delimiter != "\n" => return Ok(split(bytes, &delimiter)),
+        PayloadFile::Binary(bytes) => vec![bytes],
+        PayloadFile::Directory(values) => values,
+    };
+    let mut end = 0;
+    let place = |value: &Vec<u8>| {
+        end += value.len();
+        end - value.len()..end
+    };
+    Ok((values.concat(), values.iter().map(place).collect()))
+}
+
+fn split(bytes: Vec<u8>, delimiter: &str) -> (Vec<u8>, Vec<Range<usize>>) {
+    let (mut parts, mut start) = (Vec::new(), 0);
+    while start < bytes.len() {
+        let length =
+            bytes[start..].windows(delimiter.len()).position(|it| it == delimiter.as_bytes());
+        let end = length.map_or(bytes.len(), |it| start + it);
+        parts.push(start..end);
+        start = end + delimiter.len();
+    }
+    (bytes, parts)
 }
 
 /// The key of record `number`, as text.

@@ -6,11 +6,14 @@
 //! stamp is a header.
 
 mod content;
+mod file;
 mod samples;
 mod sizes;
+mod source_topic;
 
 use std::sync::Arc;
 
+pub use file::PayloadFile;
 use millrace_net::client::error::Result;
 pub use samples::Samples;
 pub use sizes::Sizes;

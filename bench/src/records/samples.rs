@@ -2,18 +2,23 @@
 //!
 //! Invariant: no error, notice or result quotes a value.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{collections::BTreeMap, path::Path};
 
-use millrace_engine::text::{self, FileKind, escape_controls, has_extension};
-use millrace_net::client::{
-    admin::OffsetSpec,
-    config::{ConsumerConfig, IsolationLevel},
-    consumer::Consumer,
-    error::{ClientError, Result},
-};
+use millrace_engine::text::{escape_controls, has_extension};
+use millrace_net::client::error::{ClientError, Result};
 use serde::de::IgnoredAny;
 
-use crate::{quantity::Parsed, scenario::Workload, security};
+use super::{
+    PayloadFile,
+    source_topic::{self, Shape},
+};
+use crate::{
+    quantity::Parsed,
+    result::Lineup,
+    scenario::{Overrides, Workload},
+    security,
+    target::nodes_of,
+};
 
 /// The most bytes of values that are kept of one source.
 const BYTES_MAX: usize = 16 << 20;
@@ -21,15 +26,13 @@ const BYTES_MAX: usize = 16 << 20;
 /// With fewer bytes than this, a large batch holds the same value several times.
 const BYTES_FOR_COMPRESSION: usize = 1 << 20;
 
-/// The most partitions of a topic that are sampled, and the most records of all of them.
-const PARTITIONS_MAX: usize = 16;
-const RECORDS_MAX: i64 = 20_000;
-
 /// The values of each file and topic of a run. Each is read once, so a file may be a pipe.
 #[derive(Default)]
 pub struct Samples {
     sources: BTreeMap<(String, String), Vec<Vec<u8>>>,
     notices: Vec<String>,
+    /// That of the topic that was read last.
+    shape: Option<Shape>,
 }
 
 impl Samples {
@@ -45,6 +48,61 @@ impl Samples {
         Ok(samples)
     }
 
+    /// Reads the payload topic of `scenario`, and gives `scenario` the mean size of its samples.
+    ///
+    /// # Errors
+    /// If the topic cannot be read.
+    pub fn complete(&mut self, scenario: &mut Workload, lineup: &Lineup) -> Result<()> {
+        let is_started = lineup.targets.first().is_some_and(|it| nodes_of(it).is_some());
+        if !is_started || scenario.payload_topic.contains('@') {
+            self.values(scenario, lineup.addresses().first().map_or("", String::as_str))?;
+        }
+        scenario.record_size_bytes =
+            self.mean_bytes(scenario).unwrap_or(scenario.record_size_bytes);
+        scenario.settle_rate();
+        Ok(())
+    }
+
+    /// Gives `scenario` the keys, partitions and replicas of the payload topic, unless it or
+    /// `flags` set them. Returns a notice about that, and how many producer IDs the sample has.
+    ///
+    /// # Errors
+    /// If a target cannot be reached.
+    pub fn copy_shape(
+        &self,
+        scenario: &mut Workload,
+        flags: &Overrides,
+        lineup: &Lineup,
+    ) -> Result<Option<(String, usize)>> {
+        let Some(shape) = self.shape else { return Ok(None) };
+        let mut replicas =
+            lineup.targets.iter().filter_map(|it| nodes_of(it)).fold(shape.replicas, usize::min);
+        for servers in lineup.addresses() {
+            let mut admin = security::admin(&servers, &scenario.producer_security().build()?)?;
+            replicas = replicas.min(admin.metadata(Some(&[]))?.brokers.len());
+        }
+        if flags.leave_open(scenario, "keys") {
+            scenario.keys = shape.keys;
+            if flags.leave_open(scenario, "key_skew") {
+                scenario.key_skew = shape.key_skew;
+            }
+        }
+        if flags.leave_open(scenario, "partitions") {
+            scenario.partitions = i32::try_from(shape.partitions).unwrap_or(i32::MAX);
+        }
+        if flags.leave_open(scenario, "replication_factor") {
+            scenario.replication_factor = i16::try_from(replicas).unwrap_or(-1);
+        }
+        let Workload { keys, key_skew, partitions, replication_factor, .. } = scenario;
+        let notice = format!(
+            "--payload-topic has about {} keys, {} partitions and a replication factor of {}; the \
+             load has --keys {keys} --key-skew {key_skew} --partitions {partitions} \
+             --replication-factor {replication_factor}",
+            shape.keys, shape.partitions, shape.replicas
+        );
+        Ok(Some((notice, shape.producers)))
+    }
+
     /// The values of `scenario`, or none if it generates them. Its topic is at `servers`, unless it
     /// has an address.
     pub(crate) fn values(&mut self, scenario: &Workload, servers: &str) -> Result<&[Vec<u8>]> {
@@ -56,7 +114,9 @@ impl Samples {
             let (source, mut values) = match &key {
                 (file, topic) if file.is_empty() => {
                     let source = escape_controls(&format!("--payload-topic {topic}")).into_owned();
-                    let values = of_topic(scenario, servers).map_err(|it| it.during(&source))?;
+                    let (values, shape) =
+                        source_topic::read(scenario, servers).map_err(|it| it.during(&source))?;
+                    self.shape = Some(shape);
                     (source, values)
                 }
                 (file, _) => (format!("--payload-file {}", escape_controls(file)), of_file(file)?),
@@ -96,6 +156,12 @@ fn trim(values: &mut Vec<Vec<u8>>) -> Option<String> {
     if values.len() < count {
         return Some(format!("only the first {} of its {count} values are sent", values.len()));
     }
+    if count == 1 {
+        return Some(format!(
+            "every record gets its one value of {bytes} bytes, so batches compress better than \
+             real ones; --payload-file also takes a directory with one value in each file"
+        ));
+    }
     (bytes < BYTES_FOR_COMPRESSION).then(|| {
         format!(
             "its {count} values have only {bytes} bytes, so batches may repeat them and compress \
@@ -106,8 +172,11 @@ fn trim(values: &mut Vec<Vec<u8>>) -> Option<String> {
 
 fn of_file(path: &str) -> Result<Vec<Vec<u8>>> {
     let refused = |cause: String| ClientError::invalid(format!("--payload-file {cause}"));
-    let text =
-        text::read(Path::new(path), FileKind::Payload).map_err(|it| refused(it.to_string()))?;
+    let text = match PayloadFile::read(Path::new(path))? {
+        PayloadFile::Text(text) => text,
+        PayloadFile::Binary(value) => return Ok(vec![value]),
+        PayloadFile::Directory(values) => return Ok(values),
+    };
     if ["json", "jsonl", "ndjson"].iter().any(|it| has_extension(path, it)) {
         return documents(&text)
             .map_err(|cause| refused(format!("{}:{cause}", escape_controls(path))));
@@ -170,42 +239,4 @@ fn elements(inside: &str) -> Vec<&str> {
     }
     found.push(inside[start..].trim());
     found
-}
-
-/// Joins no group, commits nothing and creates no topic.
-fn of_topic(scenario: &Workload, servers: &str) -> Result<Vec<Vec<u8>>> {
-    let (name, servers) =
-        scenario.payload_topic.split_once('@').unwrap_or((&scenario.payload_topic, servers));
-    let security = scenario.consumer_security().build()?;
-    let mut admin = security::admin(servers, &security)?;
-    let topic = admin.metadata(Some(&[name]))?.topics.remove(name);
-    let topic = topic.ok_or_else(|| ClientError::invalid("there is no such topic"))?;
-    topic.failure().map_or(Ok(()), Err)?;
-    let step = topic.partitions.len().div_ceil(PARTITIONS_MAX).max(1);
-    let partitions: Vec<i32> =
-        topic.partitions.iter().step_by(step).map(|it| it.partition).collect();
-    let shares = partitions.len().max(1);
-    let records = RECORDS_MAX / i64::try_from(shares).unwrap_or(1);
-    let mut offsets = Consumer::connect_secured(ConsumerConfig::new(servers), &security)?;
-    let (name, mut values) = (Arc::from(name), Vec::new());
-    for partition in partitions {
-        let first = offsets.offset(&name, partition, OffsetSpec::Earliest)?.offset;
-        let end = offsets.offset(&name, partition, OffsetSpec::Latest)?.offset;
-        let (range, mut bytes) = (first.max(end - records)..end, 0);
-        let enough = ClientError::invalid("enough");
-        let read = admin.read_records(
-            (&name, partition),
-            range,
-            IsolationLevel::ReadUncommitted,
-            |header, record| {
-                if let Some(value) = record.value.filter(|_| !header.is_control()) {
-                    bytes += value.len();
-                    values.push(value.to_vec());
-                }
-                if bytes < BYTES_MAX / 2 / shares { Ok(()) } else { Err(enough.clone()) }
-            },
-        );
-        read.or_else(|error| if error == enough { Ok(()) } else { Err(error) })?;
-    }
-    Ok(values)
 }

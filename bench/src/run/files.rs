@@ -10,15 +10,13 @@ use std::{
 
 use millrace_net::client::murmur2::murmur2;
 
-use super::{
-    measurement::{Measurement, TEMPORARY_TOPIC},
-    read_back, summary,
-};
+use super::{measurement::Measurement, read_back, summary};
 use crate::{
     latency::{Distribution, Interval, write_log},
     report,
     result::{RunFigures, TargetFigures},
     scenario::Workload,
+    topic::TEMPORARY_TOPIC,
 };
 
 /// A longer name of a point is cut and gets a checksum, because a file's name has 255 bytes.
@@ -100,7 +98,7 @@ impl Recorded {
         if let Some(error) = loads.iter().find_map(|load| load.deletion_error.as_ref()) {
             notices.push(format!(
                 "the temporary topics {TEMPORARY_TOPIC}* are still on the cluster, so delete them \
-                 yourself; the benchmark needs Delete on them: {error}"
+                 yourself; deleting failed: {error}"
             ));
         }
         notices.retain(|it| !self.result.notices.contains(it));

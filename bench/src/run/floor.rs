@@ -185,7 +185,8 @@ fn failure(directory: &Path, error: &io::Error) -> ClientError {
 
 impl Turn {
     fn repetition(&self, scenario: &Workload) -> RepetitionFigures {
-        let measured = self.last.max(scenario.end()) - scenario.warmup();
+        let measured =
+            super::summary::measured_time(scenario, scenario.end(), self.last, &self.latency);
         RepetitionFigures {
             throughput_records_per_s: self.latency.count() as f64 / measured.as_secs_f64(),
             ack_p50_us: self.latency.beyond_us(2),

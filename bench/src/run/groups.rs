@@ -24,7 +24,8 @@ pub fn name(job: &Job, subscription: usize) -> String {
     format!("millrace-bench-{:08x}-{subscription}", job.run)
 }
 
-fn names(job: &Job) -> impl Iterator<Item = String> {
+/// The names of all groups of `job`.
+pub fn names(job: &Job) -> impl Iterator<Item = String> {
     let has_groups = job.scenario.is_queue() || job.scenario.joins_groups();
     (0..job.subscriptions()).filter(move |_| has_groups).map(|it| name(job, it))
 }

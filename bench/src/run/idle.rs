@@ -14,11 +14,12 @@ use std::{
 use millrace_net::client::error::Result;
 use serde::{Deserialize, Serialize};
 
-use super::measurement::{Measurement, TEMPORARY_TOPIC, interrupted};
+use super::measurement::{Measurement, interrupted};
 use crate::{
     accounting::DiskActivity,
     scenario::{Mode, Workload},
     target::Target,
+    topic::TEMPORARY_TOPIC,
 };
 
 /// The time between two readings of the disks' counters, or of the deleted files' size.

@@ -33,16 +33,13 @@ pub(crate) use crate::hosts::interrupted;
 use crate::{
     accounting::{Sample, process::Usage, prometheus::Metrics},
     broker,
-    payload::new_run,
+    cleanup::{Cleaner, Temporaries},
     recording::Acknowledgements,
     scenario::{Timetable, Workload},
     security,
     target::{Nodes, Target},
-    topic::Topic,
+    topic::{self, Topic},
 };
-
-/// How the name of a topic starts that is created for one load.
-pub const TEMPORARY_TOPIC: &str = "millrace-bench-";
 
 /// The delay before the load starts, per client set that must be notified.
 const LEAD: Duration = Duration::from_millis(100);
@@ -120,6 +117,14 @@ impl Measurement {
         self.cut_at.map_or(scenario.end(), |at| at.min(scenario.end()))
     }
 
+    /// Reads what the broker has stored of `job`.
+    fn read_back(&mut self, admin: &mut Admin, job: &Job, security: &ClientSecurity) {
+        if self.is_whole() {
+            self.batches = BatchSample::read(admin, job, security).unwrap_or_default();
+            self.committed = groups::committed(admin, job);
+        }
+    }
+
     /// Whether every client worked until the end.
     pub fn is_whole(&self) -> bool {
         self.cut_at.is_none()
@@ -142,6 +147,7 @@ pub fn measure(
     scenario: &Workload,
     samples: &[Vec<u8>],
     target: &Target,
+    cleaner: &mut Cleaner,
     client_sets: &mut [Box<dyn ClientSet>],
     told: Told<'_>,
 ) -> Result<Measurement> {
@@ -150,13 +156,19 @@ pub fn measure(
     let broker = broker::facts(&mut admin, target.broker_pids().first().copied())?;
     let round_trip = broker::round_trip(&target.servers);
     check_replication(scenario, &mut admin)?;
-    let prefix = match scenario.topic.as_str() {
-        "" => format!("{TEMPORARY_TOPIC}{:08x}", new_run()),
-        name => name.to_owned(),
+    let prefix = cleaner.prefix(scenario, &target.servers);
+    let names = topic::names(&prefix, scenario.topics);
+    let with_groups = |groups| Temporaries::new(scenario, &target.servers, &names, groups);
+    // Started nodes end with this process.
+    let mut guard = |it| {
+        if target.nodes().is_err() {
+            cleaner.guard(&it)
+        }
     };
+    guard(with_groups(Vec::new()));
     let mut topics = Vec::new();
-    let prepared = (0..scenario.topics).try_for_each(|number| {
-        topics.push(Topic::prepare(&mut admin, &wanted(scenario, &prefix, number)?)?);
+    let prepared = names.iter().try_for_each(|name| {
+        topics.push(Topic::prepare(&mut admin, &wanted(scenario, name)?)?);
         if told(Duration::ZERO, 0) { Ok(()) } else { Err(interrupted()) }
     });
     let job = prepared
@@ -164,6 +176,7 @@ pub fn measure(
         .and_then(|starts| Job::new(scenario, &target.servers, starts))
         .map(|job| Job { samples: samples.to_vec(), ..job });
     let mut measured = job.as_ref().map_err(Clone::clone).and_then(|job| {
+        guard(with_groups(groups::names(job).collect()));
         groups::create(&mut admin, job)?;
         load(job, client_sets, Some(target), told)
     });
@@ -177,26 +190,32 @@ pub fn measure(
     // Asked once: a broker that the same signal has ended would be waited for.
     let is_there = !is_abandoned && security::admin(&target.servers, &security).is_ok();
     if is_there && let Ok(job) = &job {
-        if let Ok(load) = &mut measured
-            && load.is_whole()
-        {
-            load.batches = BatchSample::read(&mut admin, job, &security).unwrap_or_default();
-            load.committed = groups::committed(&mut admin, job);
+        if let Ok(load) = &mut measured {
+            load.read_back(&mut admin, job, &security);
         }
         groups::delete(&mut admin, job);
     }
-    let temporary = topics.iter().filter(|topic| topic.is_new && scenario.topic.is_empty());
-    let temporary: Vec<&str> = temporary.map(|topic| topic.name.as_str()).collect();
-    let deletion = (!temporary.is_empty() && is_there).then(|| delete(&mut admin, &temporary));
-    let deleted = matches!(deletion, Some(Ok(()))).then_some(prefix);
+    // A topic may exist although preparing it failed.
+    let tried = &names[..names.len().min(topics.len() + 1)];
+    let deletion = (scenario.topic.is_empty() && !is_abandoned)
+        .then(|| Temporaries::new(scenario, &target.servers, tried, Vec::new()).delete());
+    guard(Temporaries::default());
+    let deleted = matches!(deletion, Some(Ok(()))).then(|| prefix.clone());
     let deletion_error = deletion.and_then(Result::err).map(|error| error.to_string());
+    if deletion_error.is_some() && !topics.is_empty() {
+        cleaner.note_undeleted(scenario, &target.servers, &prefix);
+        measured = measured.map_err(|error| with_leftover(error, &prefix));
+    }
     let topic = topics.into_iter().next().unwrap_or_default();
     Ok(Measurement { topic, broker, round_trip, deleted, deletion_error, ..measured? })
 }
 
-/// Tries to delete all `topics`, and returns the first error.
-fn delete(admin: &mut Admin, topics: &[&str]) -> Result<()> {
-    admin.delete_topics(topics)?.into_iter().collect()
+/// Names the topics that a failed load could not delete. Callers compare with [`interrupted`].
+fn with_leftover(error: ClientError, prefix: &str) -> ClientError {
+    if error == interrupted() {
+        return error;
+    }
+    ClientError::new(error.kind(), format!("{error}; delete the topics {prefix}* yourself"))
 }
 
 /// Names the flag to use, because the factor often comes from a file that was written for a larger
@@ -216,8 +235,7 @@ fn check_replication(scenario: &Workload, admin: &mut Admin) -> Result<()> {
     )))
 }
 
-fn wanted(scenario: &Workload, prefix: &str, number: u32) -> Result<NewTopic> {
-    let name = if scenario.topics == 1 { prefix.to_owned() } else { format!("{prefix}-{number}") };
+fn wanted(scenario: &Workload, name: &str) -> Result<NewTopic> {
     Ok(NewTopic {
         partitions: scenario.partitions,
         replication_factor: scenario.replication_factor,

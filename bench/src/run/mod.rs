@@ -23,6 +23,7 @@ mod layout;
 mod measurement;
 mod note;
 mod observer;
+mod preflight;
 mod producers;
 mod read_back;
 mod remote;
@@ -54,6 +55,7 @@ use millrace_net::client::{
     error::{ClientError, Result},
     keep_on,
 };
+pub use preflight::PlannedLoads;
 use remote::Remote;
 use sustain::Measured;
 pub use tune::plan_tuning;
@@ -64,6 +66,7 @@ pub use crate::records::Samples;
 use crate::{
     accounting::host,
     calendar,
+    cleanup::Cleaner,
     hosts::{Host, Hosts, Message},
     report::{FLOOR_NAME, units},
     result::{Lineup, Manifest, RunFigures, VERSION},
@@ -126,6 +129,7 @@ pub struct Runner<'r> {
     disks: Disks,
     floor: Option<FloorWriter>,
     samples: Samples,
+    cleaner: Cleaner,
     /// When a signal stopped a load, since the start of that load.
     cut_at: Option<Duration>,
     campaign: Option<&'r mut Campaign>,
@@ -161,6 +165,7 @@ impl<'r> Runner<'r> {
             disks,
             floor: None,
             samples: Samples::default(),
+            cleaner: Cleaner::default(),
             cut_at: None,
             campaign: None,
             is_complete: false,
@@ -172,6 +177,12 @@ impl<'r> Runner<'r> {
     #[must_use]
     pub fn with_fsync_floor(self, floor: Option<FloorWriter>) -> Self {
         Self { floor, ..self }
+    }
+
+    /// Lets `cleaner` delete the temporary topics and groups if this process is killed.
+    #[must_use]
+    pub fn with_cleaner(self, cleaner: Cleaner) -> Self {
+        Self { cleaner, ..self }
     }
 
     /// Uses the values of files that have been read already.
@@ -432,8 +443,14 @@ impl<'r> Runner<'r> {
         let mut told = self.begin_turn(&target.name, scenario);
         let disk_was_idle = self.await_idle_disks(scenario, target, &|| told(Duration::ZERO, 0))?;
         let samples = self.samples.values(scenario, "")?;
-        let load =
-            measurement::measure(scenario, samples, target, &mut self.client_sets, &mut told)?;
+        let load = measurement::measure(
+            scenario,
+            samples,
+            target,
+            &mut self.cleaner,
+            &mut self.client_sets,
+            &mut told,
+        )?;
         self.disks.note(scenario, &load);
         self.cut_at = load.cut_at;
         Ok(Measurement { disk_was_idle, ..load })

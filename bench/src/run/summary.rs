@@ -16,10 +16,10 @@ use crate::{
     accounting::Spent,
     compare::estimates,
     latency::{Distribution, microseconds},
-    limit::Limit,
+    limit::{Latencies, Limit},
     recording::{Requests, Times},
     result::{
-        BacklogReading, Delivery, HeatMap, HostFigures, Latency, PartitionFigures,
+        BacklogReading, Delivery, HeatMap, HostFigures, Latency, LimitCheck, PartitionFigures,
         RepetitionFigures, SecondFigures, Stages, TargetFigures,
     },
     scenario::{Driver, Mode, Workload},
@@ -27,6 +27,9 @@ use crate::{
 
 /// Bytes of a record's key, where it has one.
 const KEY_BYTES: f64 = 8.0;
+
+/// How long a record may take beyond `linger.ms` and two round trips without being in a backlog.
+const JITTER: Duration = Duration::from_millis(250);
 
 /// Shortest time over which a use of CPU says anything: the kernel counts idle time in ticks.
 const SPENT_MIN: Duration = Duration::from_millis(500);
@@ -82,11 +85,7 @@ pub fn target(name: &str, scenario: &Workload, loads: &[Measurement]) -> TargetF
         ..observed(loads, scenario)
     };
     let note = loads.first().map(|load| note(&result, load, scenario)).unwrap_or_default();
-    let limits = scenario
-        .limit
-        .iter()
-        .filter_map(|it| Some(Limit::parse(it).ok()?.judge(&result)))
-        .collect();
+    let limits = limits(scenario, &result, &times.ack, loads);
     TargetFigures { note, limits, estimates: estimates(&result, scenario.seed), ..result }
 }
 
@@ -109,6 +108,17 @@ fn observed(loads: &[Measurement], scenario: &Workload) -> TargetFigures {
             .reduce(u64::saturating_add),
         ..TargetFigures::default()
     }
+}
+
+fn limits(
+    scenario: &Workload,
+    result: &TargetFigures,
+    ack: &Distribution,
+    loads: &[Measurement],
+) -> Vec<LimitCheck> {
+    let latencies = Latencies { ack, end_to_end: end_to_end(loads), commit: commits(loads) };
+    let limits = scenario.limit.iter().filter_map(|it| Limit::parse(it).ok());
+    limits.map(|it| it.judge(result, &latencies)).collect()
 }
 
 fn requests(loads: &[Measurement]) -> Requests {
@@ -193,8 +203,7 @@ fn worked(loads: &[Measurement], scenario: &Workload) -> u64 {
     }
 }
 
-/// Records per second from the end of the warm-up to that of the load, or the last
-/// acknowledgement if that is later.
+/// Records per second of the measured time.
 fn throughput(loads: &[Measurement], scenario: &Workload) -> f64 {
     per_second(worked(loads, scenario), loads, scenario)
 }
@@ -212,9 +221,23 @@ fn commits(loads: &[Measurement]) -> Option<Distribution> {
     })
 }
 
+/// The time from the warm-up to the `end` of a load. If a backlog was left then, it lasts until the
+/// `last` acknowledgement. The ordinary `latency` of the last records is no backlog.
+pub fn measured_time(
+    scenario: &Workload,
+    end: Duration,
+    last: Duration,
+    latency: &Distribution,
+) -> Duration {
+    let ordinary = Duration::from_millis(scenario.linger_ms) + latency.at(0.0) * 2 + JITTER;
+    let kept_up = scenario.mode != Mode::Saturate && last <= end + ordinary;
+    (if kept_up { end } else { end.max(last) }).saturating_sub(scenario.warmup())
+}
+
 fn per_second(count: u64, loads: &[Measurement], scenario: &Workload) -> f64 {
-    let measured =
-        loads.iter().map(|load| load.acks.last.max(load.end(scenario)) - scenario.warmup());
+    let measured = loads.iter().map(|load| {
+        measured_time(scenario, load.end(scenario), load.acks.last, &load.acks.times.ack)
+    });
     let seconds = measured.sum::<Duration>().as_secs_f64();
     if seconds > 0.0 { count as f64 / seconds } else { 0.0 }
 }

@@ -7,11 +7,7 @@ use millrace_net::client::{
     error::{ClientError, Result},
 };
 
-use super::{
-    Recorded, Runner, driver, interrupted,
-    measurement::{Measurement, TEMPORARY_TOPIC},
-    summary, verdict,
-};
+use super::{Recorded, Runner, driver, interrupted, measurement::Measurement, summary, verdict};
 use crate::{
     advice::{
         self, Search, Trial,
@@ -23,6 +19,7 @@ use crate::{
     scenario::{BatchAs, Driver, Mode, Workload},
     security,
     settings::first_broken,
+    topic::TEMPORARY_TOPIC,
 };
 
 /// The longest wait for the disk before each of the many short loads.
@@ -157,14 +154,23 @@ impl Plan {
 
     /// The number of loads on each target, and their length without the time between them.
     fn extent(&self) -> (u32, Duration) {
-        let (mut loads, mut length) = (0, Duration::ZERO);
-        for (phase, points) in self.search.expected_points() {
+        let loads = self.loads();
+        (loads.iter().map(|it| it.1).sum(), loads.iter().map(|it| it.0.end() * it.1).sum())
+    }
+
+    fn loads(&self) -> Vec<(Workload, u32)> {
+        let counted = |(phase, points)| {
             let load = self.timed(phase, self.scenario.clone());
             let count = u32::try_from(points).unwrap_or(0) * load.repetitions;
-            (loads, length) = (loads + count, length + load.end() * count);
-        }
-        (loads, length)
+            (load, count)
+        };
+        self.search.expected_points().into_iter().map(counted).collect()
     }
+}
+
+/// Each kind of load of an exploration, and about how often it runs on each target.
+pub fn tuning_loads(scenario: &Workload, question: Question) -> Result<Vec<(Workload, u32)>> {
+    Ok(Plan::new(scenario, question)?.loads())
 }
 
 /// Checks that the producer settings of `scenario` can be explored. Returns about how many loads

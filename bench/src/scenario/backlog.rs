@@ -65,6 +65,7 @@ impl Workload {
         let records = bytes.div_ceil(self.clone().settled().record_size_bytes.max(1));
         self.rate = records as f64 / self.duration_s.max(1) as f64;
         (self.mode, self.arrivals) = (Mode::Paced, Pattern::Constant);
+        self.byte_rate = 0;
         self.rate_steps.clear();
         (self.warmup_s, self.consumer_delay_s) = (0, END_S);
         self.pin(|it| SET_BY_FLAG.contains(&it));

@@ -87,11 +87,24 @@ impl Workload {
     /// The load as it runs. With steps or a distribution, the rate and the size are their means.
     pub(crate) fn settled(mut self) -> Self {
         self.fold_properties();
+        self.settle_rate();
         self.rate = self.mean_step_rate().unwrap_or(self.rate);
-        if let Ok(sizes) = Sizes::of(&self) {
-            self.record_size_bytes = sizes.mean();
-        }
+        self.record_size_bytes = self.mean_record_bytes();
         self
+    }
+
+    /// Converts a rate in bytes to records of the present size.
+    pub(crate) fn settle_rate(&mut self) {
+        if self.byte_rate > 0 {
+            self.rate = quantity::Rate::Bytes(self.byte_rate).records(self.mean_record_bytes());
+        }
+    }
+
+    pub(super) fn mean_record_bytes(&self) -> usize {
+        Sizes::of(self)
+            .ok()
+            .filter(|_| !self.has_samples())
+            .map_or(self.record_size_bytes, |it| it.mean())
     }
 
     /// Removes what would keep the field `key` from having an effect, and returns its name. A rate

@@ -106,6 +106,9 @@ impl Workload {
                 write!(out, "records of {size} at maximum throughput")
             }
             Mode::Sustainable => write!(out, "records of {size} at the sustainable rate"),
+            _ if self.byte_rate > 0 && !self.varies("rate") => {
+                write!(out, "{} MB/s in records of {size}", self.byte_rate as f64 / 1e6)
+            }
             _ => write!(out, "{} records/s of {size}", self.shown("rate", self.rate)),
         }?;
         if self.mode != Mode::Saturate
@@ -133,7 +136,7 @@ impl Workload {
         format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
     }
 
-    /// What the records hold, unless it is random bytes with keys in turn.
+    /// What the records hold, unless it is random bytes without keys.
     fn describe_records(&self) -> String {
         let values = match self.payload {
             _ if ["payload", "random_bytes_ratio", "payload_file"]
@@ -152,13 +155,10 @@ impl Workload {
                 format!("values with {:.0} % random bytes", self.random_bytes_ratio * 100.0)
             }),
         };
-        let keys = (self.key_skew > 0.0).then(|| {
-            format!(
-                "{} keys with skew {}",
-                self.shown("keys", self.keys),
-                self.shown("key_skew", self.key_skew)
-            )
-        });
+        let skew = (self.key_skew > 0.0)
+            .then(|| format!(" with skew {}", self.shown("key_skew", self.key_skew)));
+        let keys = (self.keys > 0 || self.varies("keys"))
+            .then(|| format!("{} keys{}", self.shown("keys", self.keys), skew.unwrap_or_default()));
         let count = u32::try_from(self.header.len()).unwrap_or(u32::MAX);
         let headers = (count > 0).then(|| self.counted("header", count, "header"));
         [values, keys, headers].into_iter().flatten().map(|it| ", ".to_owned() + &it).collect()

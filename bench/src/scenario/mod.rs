@@ -144,6 +144,7 @@ pub enum Assignment {
 const ADDED_KEYS: &[&str] = &[
     "batch_as",
     "client_version",
+    "byte_rate",
     "rate_steps",
     "record_sizes",
     "payload",
@@ -171,10 +172,15 @@ pub struct Workload {
     /// How to generate the load
     #[arg(long, value_enum)]
     pub mode: Mode,
-    /// Total records per second across all producers, such as 500 or 20k
+    /// Total records per second across all producers, such as 500 or 20k, or bytes of values, such
+    /// as 50MB/s
     #[arg(long, value_name = "RECORDS/S", value_parser = quantity::rate)]
-    #[serde(deserialize_with = "field::rate")]
+    #[serde(deserialize_with = "field::any_rate")]
     pub rate: f64,
+    /// The bytes of values per second from which `rate` follows; 0 if that was given in records.
+    #[arg(skip)]
+    #[serde(deserialize_with = "field::count")]
+    pub byte_rate: u64,
     /// Rates and their lengths in place of --rate, such as 5k:30s,40k:10s; they repeat until the
     /// run ends
     #[arg(long, value_name = "RATE:TIME,...")]
@@ -219,10 +225,12 @@ pub struct Workload {
     /// compress to about this share
     #[arg(long, value_name = "SHARE")]
     pub random_bytes_ratio: f64,
-    /// Send the lines of this text file, or the documents of a .json or .jsonl file
+    /// Send the lines of this text file, the documents of a .json or .jsonl file, a binary file as
+    /// one value, or each file of a directory
     #[arg(long, value_name = "FILE")]
     pub payload_file: String,
-    /// Send the newest values of this topic, which is on the first target unless an address follows
+    /// Send the newest values of this topic, with its spread of keys, partitions and replicas; it
+    /// is on the first target unless an address follows
     #[arg(long, value_name = "TOPIC[@HOST:PORT]")]
     pub payload_topic: String,
     /// A header of every record; may be repeated
@@ -349,6 +357,7 @@ impl Default for Workload {
             description: String::new(),
             mode: Mode::Paced,
             rate: 1_000.0,
+            byte_rate: 0,
             arrivals: Pattern::Constant,
             burst_period_ms: 100,
             ramp_from: 0.0,
@@ -415,7 +424,14 @@ impl Workload {
     /// # Errors
     /// With the line that says nothing known.
     pub fn parse(origin: &str, text: &str) -> Result<Self> {
-        parse_toml(origin, text)
+        let mut scenario: Self = parse_toml(origin, text)?;
+        if let Some(toml::Value::String(rate)) =
+            parse_toml::<toml::Table>(origin, text)?.get("rate")
+        {
+            scenario.byte_rate = quantity::Rate::bytes_in(rate);
+        }
+        scenario.settle_rate();
+        Ok(scenario)
     }
 
     /// The fields as a file that [`Workload::parse`] reads.

@@ -5,16 +5,14 @@
 
 use std::path::Path;
 
-use millrace_engine::{
-    config::nearest,
-    text::{self, FileKind},
-};
+use millrace_engine::config::nearest;
 use millrace_net::client::error::{ClientError, Result};
 
 use super::{
     Mode, Workload,
     yaml::{Document, Entry},
 };
+use crate::records::PayloadFile;
 use crate::{
     payload::PRODUCERS_MAX,
     quantity::{self, Parsed},
@@ -147,8 +145,14 @@ impl WorkloadFile {
             return None;
         }
         let (path, size) = (Path::new(&self.payload_file), self.scenario.record_size_bytes);
-        let text = path.is_file().then(|| text::read(path, FileKind::Payload).ok()).flatten();
-        if text.is_some_and(|it| it.len() == size && !it.trim_end().contains('\n')) {
+        let is_one_value = match path.is_file().then(|| PayloadFile::read(path)) {
+            Some(Ok(PayloadFile::Text(text))) => {
+                text.len() == size && !text.trim_end().contains('\n')
+            }
+            Some(Ok(PayloadFile::Binary(bytes))) => bytes.len() == size,
+            _ => false,
+        };
+        if is_one_value {
             self.scenario.payload_file.clone_from(&self.payload_file);
             return None;
         }

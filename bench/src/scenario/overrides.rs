@@ -2,7 +2,8 @@
 
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 
-use super::{Mode, Workload, backlog};
+use super::{Mode, Workload, backlog, sweep::FIELDS};
+use crate::quantity::{self, WithByteRate};
 
 /// The flags of a command line that are fields of a scenario.
 #[derive(Clone, Debug)]
@@ -31,9 +32,21 @@ impl Overrides {
             notices.push("--mode saturate has no rate, so the rate does not vary".to_owned());
         }
         folded.extend(scenario.fold_properties());
+        if given("rate") {
+            scenario.byte_rate = quantity::byte_rate(&self.matches);
+        }
+        scenario.settle_rate();
         scenario.size_backlog(&self.matches);
         notices.extend(scenario.conflicts(&folded, &given));
         Ok(notices)
+    }
+
+    /// Whether neither these flags nor `scenario` choose a value for its key `field`.
+    #[must_use]
+    pub fn leave_open(&self, scenario: &Workload, field: &str) -> bool {
+        let is_default =
+            toml::Table::try_from(scenario).is_ok_and(|it| it.get(field) == FIELDS.get(field));
+        is_default && !self.is_given(field) && !scenario.varies(field)
     }
 
     /// Whether the command line has the flag of the scenario's key `field`.
@@ -46,7 +59,7 @@ impl Overrides {
 impl Args for Overrides {
     fn augment_args(command: Command) -> Command {
         // For an update no flag is required and none has a default.
-        Workload::augment_args_for_update(command).arg(backlog::flag())
+        WithByteRate::<Workload>::augment_args_for_update(command).arg(backlog::flag())
     }
 
     fn augment_args_for_update(command: Command) -> Command {

@@ -7,7 +7,10 @@ use millrace_net::client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 
 use super::Workload;
-use crate::{arrivals::Arrivals, quantity};
+use crate::{
+    arrivals::Arrivals,
+    quantity::{self, Rate},
+};
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Step {
@@ -68,7 +71,10 @@ impl Workload {
     pub(super) fn steps(&self) -> Result<Vec<Step>> {
         let step = |text: &str| {
             let (rate, length) = text.split_once(':')?;
-            let rate = quantity::rate(rate).ok().filter(|it| it.is_finite() && *it >= 0.0)?;
+            let rate = Rate::parse(rate)
+                .ok()
+                .map(|it| it.records(self.mean_record_bytes()))
+                .filter(|it| it.is_finite() && *it >= 0.0)?;
             let length_s = quantity::seconds(length).ok().filter(|it| (1..1 << 20).contains(it))?;
             Some(Step { rate, length_s: length_s as f64 })
         };
@@ -85,6 +91,18 @@ impl Workload {
     pub(super) fn mean_step_rate(&self) -> Option<f64> {
         let (records, length_s) = totals(&self.steps().ok()?);
         (length_s > 0.0).then(|| records / length_s)
+    }
+
+    /// How many records the steps send until the load ends, if there are valid ones.
+    pub(crate) fn records_in_steps(&self) -> Option<f64> {
+        let steps = self.steps().ok().filter(|it| !it.is_empty())?;
+        let mut left_s = self.end().as_secs_f64();
+        let records = steps.iter().cycle().map_while(|step| {
+            let seconds = step.length_s.min(left_s);
+            left_s -= seconds;
+            (seconds > 0.0).then_some(seconds * step.rate)
+        });
+        Some(records.sum())
     }
 
     /// The schedule; fails if the trace cannot be read.

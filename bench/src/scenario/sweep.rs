@@ -20,7 +20,7 @@ use super::{
     Workload,
     conflicts::{PRODUCER_FIELDS, remove},
 };
-use crate::{compression, settings::setting};
+use crate::{compression, quantity::Rate, settings::setting};
 
 /// Every key of a scenario, with its default.
 pub(super) static FIELDS: LazyLock<Table> =
@@ -254,6 +254,9 @@ fn point(
         let text = factor.values[*at].trim();
         match &factor.varied {
             Varied::Field(key) => {
+                if key == "rate" {
+                    fields.insert("byte_rate".to_owned(), Rate::bytes_in(text).to_string().into());
+                }
                 let number = text.parse::<Value>().ok().filter(|_| !fields[key].is_str());
                 fields.insert(key.clone(), number.unwrap_or_else(|| text.into()));
             }
@@ -266,7 +269,7 @@ fn point(
     let read = fields.try_into::<Workload>().map_err(|it| ClientError::invalid(it.message()));
     let complete = |mut scenario: Workload| {
         properties.into_iter().for_each(|(owner, it)| scenario.list(owner).push(it));
-        let scenario = scenario.settled();
+        let scenario = Workload { byte_rate: 0, ..scenario.settled() };
         scenario.validate().map(|()| scenario)
     };
     match read.and_then(complete) {

@@ -120,6 +120,31 @@ fn product_of(kind: &str) -> Option<(Product, usize)> {
     }
 }
 
+impl Lineup {
+    /// The addresses of each target that is not started for the run.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        let named =
+            self.targets.iter().filter(|it| nodes_of(it).is_none()).map(|it| hidden_in_target(it));
+        let default = self.bootstrap_server.as_deref().unwrap_or(DEFAULT_SERVERS);
+        named
+            .chain(self.targets.is_empty().then(|| default.to_owned()))
+            .map(|it| Target::at(&it).servers)
+            .collect()
+    }
+
+    /// The longest preheating of a target, in seconds.
+    pub(crate) fn longest_preheat_s(&self) -> u64 {
+        let has_jvm =
+            self.targets.iter().any(|it| nodes_of(it).is_some() && it.starts_with("kafka"));
+        self.preheat_s.unwrap_or(if has_jvm { JVM_PREHEAT_S } else { 0 })
+    }
+}
+
+/// How many nodes are started for a word of `--targets`; `None` for an address.
+pub(crate) fn nodes_of(word: &str) -> Option<usize> {
+    Some(product_of(target_parts(word).first()?)?.1)
+}
+
 impl Target {
     fn at(servers: &str) -> Self {
         // Kafka's clients ignore a listener name in front of an address.

@@ -2,6 +2,7 @@
 
 mod command_config;
 mod compare;
+mod consent;
 mod report;
 mod round_trip;
 mod run;
@@ -12,7 +13,11 @@ mod worker;
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
-use millrace_bench::load::{Load, Mode, PerfOptions, Progress, is_compression_level};
+use millrace_bench::{
+    cleanup,
+    load::{Load, Mode, PerfOptions, Progress, is_compression_level},
+    quantity::WithByteRate,
+};
 use millrace_net::client::{
     config::{ConsumerConfig, ProducerConfig},
     security::PROTOCOL,
@@ -57,8 +62,11 @@ pub enum Bench {
     Sink(sink::Sink),
     Worker(worker::Worker),
     /// Load one topic and print throughput, latency and CPU cost, like Kafka's perf tools
-    Load(Box<Single>),
+    Load(Box<WithByteRate<Single>>),
     RoundTrip(Box<round_trip::RoundTrip>),
+    /// Delete what a killed run has left; the run starts this itself
+    #[command(hide = true)]
+    CleanUp,
 }
 
 /// A load, and how to report it.
@@ -70,6 +78,8 @@ pub struct Single {
     options: PerfOptions,
     #[command(flatten)]
     startup: Startup,
+    #[command(flatten)]
+    consent: consent::Consent,
     /// Client properties file; --producer-property, --consumer-property and --bootstrap-server
     /// override it
     #[arg(long, value_name = "FILE")]
@@ -124,7 +134,8 @@ impl Bench {
             Self::SelfTest(test) => test.run(),
             Self::Sink(sink) => sink.run(),
             Self::Worker(worker) => worker.run(),
-            Self::Load(load) => load.run(),
+            Self::CleanUp => Ok(cleanup::serve(std::io::stdin().lock())?),
+            Self::Load(load) => load.flags.run(load.byte_rate),
             Self::Report(report) => report.run(),
             Self::Compare(compare) => compare.run(),
         }
@@ -132,19 +143,20 @@ impl Bench {
 }
 
 impl Single {
-    fn run(mut self) -> Outcome {
+    fn run(mut self, byte_rate: u64) -> Outcome {
         let (servers, zookeeper) = (self.load.bootstrap_server.take(), self.zookeeper.as_deref());
         self.load.bootstrap_server = bootstrap::servers(servers, zookeeper);
         self.take_file()?;
+        if byte_rate > 0 {
+            self.load.set_byte_rate(byte_rate)?;
+        }
         let progress = self.progress();
         self.options.is_as_kafka = self.as_kafka;
         for line in self.load.notices() {
             millrace_engine::notice!("millrace: {}", millrace_engine::text::escape_controls(&line));
         }
-        if self.startup.waits() {
-            let (config, security) = self.load.connection(&self.options)?;
-            let limit_ms = self.load.wait_ms.unwrap_or(config.max_block_ms);
-            self.startup.wait_for_server(limit_ms, &config.client, &security)?;
+        if !self.prepare()? {
+            return Ok(());
         }
         let report = self.load.run_with(self.options, progress)?;
         let text =
@@ -172,6 +184,19 @@ impl Single {
             millrace_engine::notice!("millrace: {reason}");
         }
         report.incomplete().map_or(Ok(()), |reason| Err(Failure::Line(reason)))
+    }
+
+    /// Returns whether to run. The replacements of Kafka's scripts wait for the broker, and like
+    /// those scripts they write to any topic.
+    fn prepare(&self) -> Outcome<bool> {
+        let (config, security) = self.load.connection(&self.options)?;
+        if self.startup.waits() {
+            let limit_ms = self.load.wait_ms.unwrap_or(config.max_block_ms);
+            self.startup.wait_for_server(limit_ms, &config.client, &security)?;
+        } else if self.load.mode != Mode::Consume {
+            return self.consent.obtain(&self.load.preflight()?);
+        }
+        Ok(!self.consent.dry_run)
     }
 
     fn progress(&self) -> Option<Progress> {

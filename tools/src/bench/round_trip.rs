@@ -6,7 +6,7 @@ use clap::Args;
 use millrace_bench::round_trip::RoundTrips;
 use millrace_net::client::config::{ConsumerConfig, ProducerConfig};
 
-use super::print_progress;
+use super::{consent::Consent, print_progress};
 use crate::{bootstrap, failure::Outcome, settings, startup::Startup};
 
 /// Send one record at a time and wait until it is read, like kafka-e2e-latency
@@ -25,6 +25,8 @@ pub struct RoundTrip {
     trips: RoundTrips,
     #[command(flatten)]
     startup: Startup,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 impl RoundTrip {
@@ -43,6 +45,12 @@ impl RoundTrip {
         security.check_protocol()?;
         let (client, security) = (&producer.client, security.build()?);
         self.startup.wait_for_server(client.default_api_timeout_ms, client, &security)?;
+        // The replacement of Kafka's script waits, and like that script writes to any topic.
+        if !self.startup.waits()
+            && !self.consent.obtain(&self.trips.preflight(&client.bootstrap_servers, &security)?)?
+        {
+            return Ok(());
+        }
         Ok(self.trips.run((producer, consumer), &security, print_progress)?)
     }
 }

@@ -5,17 +5,23 @@ use std::{
     cell::Cell,
     fs,
     io::{self, IsTerminal, Write},
+    os::unix::process::CommandExt,
     path::{Path, PathBuf},
+    process::Command,
     sync::atomic::Ordering,
     time::{Duration, Instant},
 };
 
 use clap::{Args, ValueEnum};
 use millrace_bench::{
+    cleanup::Cleaner,
     hosts::{HostOptions, Hosts},
     report,
     result::{Goal, Lineup, Manifest, Question, RunFigures},
-    run::{Campaign, FloorWriter, Progress, Recorded, Runner, Samples, check_search, plan_tuning},
+    run::{
+        Campaign, FloorWriter, PlannedLoads, Progress, Recorded, Runner, Samples, check_search,
+        plan_tuning,
+    },
     scenario::{self, Driver, Effort, Inputs, Overrides, Workload},
     target::{BrokerLauncher, Target},
 };
@@ -26,7 +32,8 @@ use millrace_engine::{
 use millrace_net::client::security::SecuritySettings;
 
 use super::{
-    INVALID_RUN, LIMIT_MISSED, command_config::CommandConfig, report::read, worker::Secret,
+    INVALID_RUN, LIMIT_MISSED, command_config::CommandConfig, consent::Consent, report::read,
+    worker::Secret,
 };
 use crate::{
     failure::{Failure, Outcome},
@@ -61,7 +68,7 @@ pub struct Limited {
     /// Exit with code 4 if acknowledgement latency exceeds this many ms; short for --limit
     #[arg(long, value_name = "MS")]
     max_latency_ms: Option<f64>,
-    /// Percentile for --max-latency-ms: 50, 90, 99, 99.9 or 99.99
+    /// Percentile for --max-latency-ms, such as 95 or 99.9
     #[arg(long, value_name = "P", default_value_t = 99.0, requires = "max_latency_ms")]
     percentile: f64,
     #[command(flatten)]
@@ -134,6 +141,11 @@ struct Setup {
     secret: Secret,
     #[command(flatten)]
     command_config: CommandConfig,
+    #[command(flatten)]
+    consent: Consent,
+    /// A replay keeps its stored load, even if the payload topic has changed.
+    #[arg(skip)]
+    is_replay: bool,
     /// Process ID of a local broker, to measure its CPU time and memory [default: the process that
     /// listens on the broker's port]
     #[arg(long, value_name = "PID", conflicts_with = "targets")]
@@ -305,6 +317,7 @@ impl Replay {
             );
         }
         self.check_samples(&scenario)?;
+        self.setup.is_replay = true;
         let purpose = advice.map(|it| Purpose::Explore(it.question)).or(goal.map(Purpose::Search));
         self.setup.measure(&scenario, purpose.unwrap_or(Purpose::Measure), notices)
     }
@@ -350,7 +363,43 @@ impl Setup {
         Ok(security)
     }
 
-    fn measure(&mut self, scenario: &Workload, purpose: Purpose, notices: Vec<String>) -> Outcome {
+    /// Reads the payload files or the payload topic, and returns the load that follows from them.
+    fn sample(
+        &self,
+        scenario: &Workload,
+        notices: &mut Vec<String>,
+    ) -> Outcome<(Workload, Samples)> {
+        let (mut samples, mut scenario) = (Samples::of_files(scenario)?, scenario.clone());
+        samples.complete(&mut scenario, &self.lineup)?;
+        if !self.is_replay
+            && let Some((notice, ids)) =
+                samples.copy_shape(&mut scenario, &self.overrides, &self.lineup)?
+        {
+            notices.push(notice);
+            if self.overrides.leave_open(&scenario, "producers") {
+                notices.extend(self.consent.ask_for_producers(&mut scenario, ids)?);
+            }
+        }
+        Ok((scenario, samples))
+    }
+
+    /// Checks the targets and states the volume. Returns whether to run.
+    fn may_write(&self, scenario: &Workload, purpose: Purpose, samples: &Samples) -> Outcome<bool> {
+        let loads = match purpose {
+            Purpose::Measure => PlannedLoads::of_run(scenario),
+            Purpose::Search(_) => PlannedLoads::of_search(scenario),
+            Purpose::Explore(question) => PlannedLoads::of_tuning(scenario, question),
+        }?;
+        self.consent.obtain(&loads.check(&self.lineup, samples)?)
+    }
+
+    fn measure(
+        &mut self,
+        scenario: &Workload,
+        purpose: Purpose,
+        mut notices: Vec<String>,
+    ) -> Outcome {
+        let (ref scenario, samples) = self.sample(scenario, &mut notices)?;
         // Whatever can be refused is refused before a broker is started or an hour is spent.
         let plan = match purpose {
             Purpose::Measure => scenario.points().map(|_| None),
@@ -361,20 +410,20 @@ impl Setup {
         if !matches!(purpose, Purpose::Measure) && self.fsync_floor.is_some() {
             return Err(Failure::line("--fsync-floor needs a single load, not a search"));
         }
-        let samples = Samples::of_files(scenario)?;
         let unwritable =
             |error| Failure::line(format!("cannot write to {}: {error}", self.out.display()));
-        let trial = self.out.join(".trial");
-        fs::create_dir_all(&self.out)
-            .and_then(|()| fs::write(&trial, "\n"))
-            .and_then(|()| fs::remove_file(&trial))
-            .map_err(unwritable)?;
+        if !self.consent.dry_run {
+            check_writable(&self.out).map_err(unwritable)?;
+        }
         tell(&notices);
         if let Some((loads, length)) = plan {
             notice!(
                 "millrace: about {loads} loads on each target, in about {:.1} minutes",
                 length.as_secs_f64() / 60.0
             );
+        }
+        if !self.may_write(scenario, purpose, &samples)? {
+            return Ok(());
         }
         let mut campaign = self.campaign(scenario)?;
         let found = self.loads(scenario, purpose, samples, &mut campaign);
@@ -427,7 +476,8 @@ impl Setup {
         samples: Samples,
         campaign: &mut Campaign,
     ) -> Outcome<(Recorded, bool)> {
-        let is_stopped = signal::flag().map_err(|error| Failure::line(error.to_string()))?;
+        let is_stopped =
+            signal::flag_with_hangup().map_err(|error| Failure::line(error.to_string()))?;
         show(match scenario.driver {
             Driver::Native => "preparing",
             _ => "preparing; a driver is built on first use, which takes a few minutes",
@@ -463,7 +513,7 @@ impl Setup {
             go_on()
         };
         let runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &on_progress)?;
-        let runner = runner.with_fsync_floor(floor).with_samples(samples);
+        let runner = runner.with_fsync_floor(floor).with_samples(samples).with_cleaner(cleaner()?);
         let found = purpose.pursue(runner.with_hosts(&hosts).with_campaign(campaign), scenario);
         if let Err(error) = targets.iter().try_for_each(|it| it.save_logs(&self.out)) {
             notice!("millrace: cannot save the brokers' logs: {error}");
@@ -504,6 +554,17 @@ fn verdict(result: &RunFigures) -> Outcome {
         missed if missed.is_empty() => Ok(()),
         missed => Err(Failure::Coded(escape_controls(&missed).into_owned(), LIMIT_MISSED)),
     }
+}
+
+fn check_writable(out: &Path) -> io::Result<()> {
+    let trial = out.join(".trial");
+    fs::create_dir_all(out)?;
+    fs::write(&trial, "\n")?;
+    fs::remove_file(&trial)
+}
+
+fn cleaner() -> Outcome<Cleaner> {
+    Ok(Cleaner::start(Command::new("/proc/self/exe").arg0("millrace").args(["bench", "clean-up"]))?)
 }
 
 /// Where this program starts brokers.

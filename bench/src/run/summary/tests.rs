@@ -168,3 +168,12 @@ fn silence_behind_the_last_record_is_part_of_the_time() {
     let result = target("t", &Workload { duration_s: 4, ..scenario() }, &[load(|_| false)]);
     assert!(near(Some(result.throughput_records_per_s), 1_000.0));
 }
+
+#[test]
+fn only_a_backlog_at_the_end_lowers_the_rate() {
+    for (late_ms, rate) in [(7, 2_000.0), (200, 2_000.0), (2_000, 1_000.0)] {
+        let mut load = load(|_| false);
+        load.acks.last = scenario().end() + MS * late_ms;
+        assert_eq!(target("t", &scenario(), &[load]).throughput_records_per_s, rate);
+    }
+}

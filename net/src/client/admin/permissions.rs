@@ -31,7 +31,7 @@ impl Permissions {
 
 impl Admin {
     /// Returns the permissions on the cluster and on each of `topics`. Nothing is known of a broker
-    /// older than 2.3, and of a topic that may be described and does not exist.
+    /// older than 2.3. A topic need not exist.
     ///
     /// # Errors
     /// If no broker responds.

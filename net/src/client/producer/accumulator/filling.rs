@@ -152,3 +152,71 @@ pub(crate) struct Sticky {
     since: Instant,
     added_bytes: usize,
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::client::config::ProducerConfig;
+
+    const RECORD: NewRecord<'static> =
+        NewRecord { timestamp_ms: 0, key: None, value: Some(&[0; 1_024]), headers: &[] };
+    const LIBRDKAFKA: Batching = Batching::Librdkafka {
+        batch_records: 9,
+        queued_records: 0,
+        sticky: Duration::from_millis(10),
+    };
+
+    /// Four partitions, and memory for three batches.
+    fn queues(batching: Batching) -> Accumulator<()> {
+        let mut queues = Accumulator::new(&ProducerConfig {
+            buffer_memory: 3 << 14,
+            ..ProducerConfig::new("a:1")
+        });
+        (0..4).for_each(|partition| _ = queues.add_partition("t".into(), partition));
+        queues.set_producer(7, 0);
+        queues.batching = batching;
+        queues
+    }
+
+    fn add(queues: &mut Accumulator<()>, now: Instant, slot: usize) -> bool {
+        queues.add(now, slot, &RECORD, &mut None).expect("it is small") != Added::Full
+    }
+
+    /// The records in each batch of the next request.
+    fn request(queues: &mut Accumulator<()>, now: Instant) -> Vec<i32> {
+        let mut batches = Vec::new();
+        queues.drain(now, &[0, 1, 2, 3], &mut batches);
+        batches.iter().map(Batch::count).collect()
+    }
+
+    #[test]
+    fn java_reserves_whole_batches_and_sends_them_when_a_record_waits() {
+        let (mut queues, now) = (queues(Batching::Java), Instant::now());
+        assert!((0..3).all(|slot| add(&mut queues, now, slot)));
+        assert!(request(&mut queues, now).is_empty());
+        assert!(!add(&mut queues, now, 3));
+        assert_eq!(request(&mut queues, now), [1; 3]);
+    }
+
+    #[test]
+    fn java_leaves_a_partition_at_the_end_of_a_batch() {
+        let (mut queues, now) = (queues(Batching::Java), Instant::now());
+        let sticky = queues.stick_to(now, 0);
+        while let Some(slot) = queues.stay_on(now, sticky, &RECORD) {
+            assert!(add(&mut queues, now, slot));
+        }
+        assert_eq!([(); 3].map(|()| request(&mut queues, now)), [vec![15], vec![15], vec![]]);
+    }
+
+    #[test]
+    fn librdkafka_sends_one_partition_at_a_time_and_leaves_one_by_time() {
+        let (mut queues, now) = (queues(LIBRDKAFKA), Instant::now());
+        let (sticky, later) = (queues.stick_to(now, 0), now + Duration::from_millis(10));
+        assert_eq!([now, later].map(|at| queues.stay_on(at, sticky, &RECORD)), [Some(0), None]);
+        assert!([0; 11].into_iter().chain(1..3).all(|slot| add(&mut queues, now, slot)));
+        let requests = [now, now, later, later, later].map(|at| request(&mut queues, at));
+        assert_eq!(requests, [vec![9], vec![], vec![1], vec![1], vec![]]);
+    }
+}
