@@ -19,6 +19,7 @@ mod topic;
 use std::{borrow::Cow, collections::VecDeque, rc::Rc, sync::Arc};
 
 use millrace_engine::{
+    batch::TimestampType,
     io::{Clock, buf::Chain},
     meta::{PartitionState, Topic},
     shard::{Claim, ClaimedBatch, Produced, failure::Failure, join::Join},
@@ -265,6 +266,10 @@ async fn start_partition<I: Iterator<Item = Chain>>(
     let bytes = accepted.payload.len();
     if !backpressure::is_taken_now(broker, key, bytes).await {
         (memory == FrameMemory::Own).then_some(())?;
+        if accepted.header.timestamp_type() == TimestampType::LogAppendTime {
+            // The later batches must not get a time from before the wait.
+            checked_ahead.clear();
+        }
         let is_wanted = || keeps(started.bytes);
         if !Box::pin(backpressure::wait_for_disk(broker, key, bytes, &is_wanted)).await {
             return Some(Some(Refused::hung()));
