@@ -183,6 +183,21 @@ fn lz4_block(bytes: &[u8]) -> Vec<u8> {
     [&u32::try_from(block.len()).expect("small").to_le_bytes()[..], &block].concat()
 }
 
+/// Such a match would read what an earlier batch has left in the buffer.
+#[test]
+fn an_lz4_match_cannot_refer_to_bytes_that_its_block_has_not_written() {
+    // The decoder takes another path near the end of a block.
+    for literals in [5, 14] {
+        for (offset, is_valid) in [(1, true), (0, false), (2, false)] {
+            let block =
+                [vec![0x14, 7, offset, 0, literals << 4], vec![7; literals.into()]].concat();
+            let frame = [lz4_header(0), vec![5 + literals, 0, 0, 0], block, vec![0; 4]].concat();
+            let result = decompress(Codec::Lz4, &frame, 1 << 20, &mut vec![9; 1 << 10]);
+            assert_eq!(result.is_ok(), is_valid, "offset {offset}");
+        }
+    }
+}
+
 /// Zero-filling 4 MiB for each of these blocks would take minutes.
 #[test]
 fn tiny_lz4_blocks_after_a_full_one_are_decompressed_in_linear_time() {
