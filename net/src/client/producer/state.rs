@@ -324,9 +324,12 @@ impl<O> State<O> {
         self.totals.batches += batches.len() as u64;
         self.totals.records += batches.iter().map(|it| it.pending.len() as u64).sum::<u64>();
         // Another partition is first the next time, so that none starves when requests are full.
-        if !node.slots.is_empty() {
-            node.slots.rotate_left(1);
-        }
+        // librdkafka moves on whenever its thread wakes, so it skips partitions as if by chance.
+        self.seed = self.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(1);
+        let step =
+            if self.queues.batching.is_librdkafka() { (self.seed >> 40) as usize } else { 1 };
+        let first = step % node.slots.len();
+        node.slots.rotate_left(first);
         Some(Work::Send(batches))
     }
 
