@@ -302,6 +302,12 @@ pub(crate) const CACHE_READ_SHARE: usize = 8;
 /// A smaller read from disk is not cached, because its entry would cost more than its batches.
 pub(crate) const CACHE_RUN_MIN_BYTES: usize = 4 << 10;
 
+/// A new record cache takes so many bytes of written batches, and as many from disk, at any speed.
+pub(crate) const CACHE_INITIAL_BYTES: usize = 64 << 20;
+
+/// Each part then grows by so many bytes with each check, which takes under 1 % of a core.
+pub(crate) const CACHE_GROWTH_PER_CHECK_BYTES: usize = 2 << 20;
+
 /// How often the free memory is measured while a record cache is in use, in milliseconds.
 pub(crate) const CACHE_CHECK_INTERVAL_MS: u64 = 500;
 

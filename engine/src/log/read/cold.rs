@@ -7,7 +7,7 @@
 use std::{io, rc::Rc};
 
 use super::{
-    ColdRead,
+    ColdRead, bytes_between,
     extent::Extent,
     prefetch, read_cached,
     seek::{Source, source},
@@ -60,6 +60,9 @@ pub(crate) async fn read_cold<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead) ->
         Err(error) if error.kind() == Kind::Retry => Chain::new(),
         other => other?,
     };
+    if let Some(cache) = shared.volume.record_cache().filter(|_| !chain.is_empty()) {
+        cache.count_miss(chain.len(), bytes_between(shared, read.from, Offset(i64::MAX)));
+    }
     if chain.len() >= READ_CHUNK_BYTES {
         // What was read ahead waits for nothing: the checksums of a whole fetch were compared in
         // one go.

@@ -6,6 +6,7 @@
 //! files only through a [`StickyDisk`].
 
 pub(crate) mod cache;
+mod cache_target;
 pub(crate) mod clock_guard;
 pub(crate) mod flush_queue;
 pub(crate) mod journal;

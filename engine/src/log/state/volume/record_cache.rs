@@ -15,6 +15,7 @@ use std::{
     sync::Arc,
 };
 
+use super::cache_target::CacheTarget;
 use crate::{
     batch::Header,
     io::{
@@ -65,6 +66,7 @@ struct Runs {
     by_place: BTreeMap<Place, Run>,
     /// The runs of each origin, oldest first.
     queues: [BTreeMap<u64, Place>; 2],
+    targets: [CacheTarget; 2],
     /// In their original order, so that the buffers of one huge page are freed together.
     unused: BTreeMap<u64, Unused>,
     last_number: u64,
@@ -173,6 +175,14 @@ impl RecordCache {
         }
     }
 
+    /// Grows by the `bytes` that a reader has needed from the disk, if a larger cache would have
+    /// had them. The reader is `lag_bytes` behind the end of its log.
+    pub(crate) fn count_miss(&self, bytes: usize, lag_bytes: usize) {
+        if lag_bytes <= self.account.share_bytes() {
+            self.runs.borrow_mut().targets[Origin::Tail as usize].grow(bytes);
+        }
+    }
+
     /// Whole batches from the one that holds `from` on, which end at or before `up_to`. They fit
     /// into `max_bytes`, except for the first. `None` if there is none in memory.
     pub(crate) fn read(
@@ -243,6 +253,8 @@ impl RecordCache {
         while evicted < 2 * bytes.max(1) {
             let weight = if origin == Origin::Tail && !self.account.has_room_for_written(bytes) {
                 runs.evict(Origin::Tail)
+            } else if !runs.targets[origin as usize].has_room(bytes) {
+                runs.evict(origin)
             } else if !self.account.has_room_for_rest(rest_bytes) {
                 runs.evict_unused()
                     .or_else(|| runs.evict(Origin::Disk))
@@ -260,12 +272,17 @@ impl RecordCache {
     pub(crate) async fn next_check(&self) {
         let is_due = || (self.was_offered.take() || self.account.used_bytes() > 0).then_some(());
         self.offered.wait_for(is_due).await;
-        self.runs.borrow_mut().checks += 1;
+        let mut runs = self.runs.borrow_mut();
+        runs.checks += 1;
+        runs.targets.iter_mut().for_each(CacheTarget::count_check);
     }
 
     /// Frees one run that is beyond the limit or has long been unused. Returns whether it has.
     pub(crate) fn trim(&self) -> bool {
         let runs = &mut *self.runs.borrow_mut();
+        if runs.unused.is_empty() {
+            runs.targets.iter_mut().for_each(CacheTarget::count_trim);
+        }
         let is_full = !self.account.has_room_for_rest(0);
         let is_old = |it: &Unused| runs.checks - it.since_check > CACHE_UNUSED_CHECKS;
         if runs.unused.first_key_value().is_some_and(|(_, oldest)| is_full || is_old(oldest)) {
@@ -278,8 +295,8 @@ impl RecordCache {
 
 impl Runs {
     fn new(account: Arc<CacheAccount>) -> Self {
-        let (by_place, queues, unused) = Default::default();
-        Self { account, by_place, queues, unused, last_number: 0, checks: 0 }
+        let (by_place, queues, targets, unused) = Default::default();
+        Self { account, by_place, queues, targets, unused, last_number: 0, checks: 0 }
     }
 
     /// The run that serves `offset`, and the first offset that it serves.
@@ -304,6 +321,7 @@ impl Runs {
         self.last_number += 1;
         let number = self.last_number;
         self.queues[origin as usize].insert(number, place);
+        self.targets[origin as usize].add(weight);
         if origin == Origin::Tail {
             self.account.add_written(weight);
         }
@@ -313,6 +331,7 @@ impl Runs {
     fn remove(&mut self, place: Place) -> Run {
         let run = self.by_place.remove(&place).expect("the caller has found it");
         self.queues[run.origin as usize].remove(&run.number);
+        self.targets[run.origin as usize].remove(run.weight);
         if run.origin == Origin::Tail {
             self.account.remove_written(run.weight);
         }
