@@ -69,6 +69,8 @@ struct Block {
     cache: OnceLock<Arc<CacheAccount>>,
     /// A socket may still refer to its pages, so they must never be written again.
     is_spliced: AtomicBool,
+    /// How much of it large responses have sent since it left its pool, counting each reader.
+    sent_bytes: AtomicUsize,
 }
 
 /// Where free blocks of a pool wait; shared so that any core can give one back.
@@ -170,6 +172,7 @@ impl Pool {
         // SAFETY: the block is ours alone: new, or just taken out of the free queue.
         let this = unsafe { &mut *block.as_ptr() };
         this.references.store(1, Ordering::Relaxed);
+        *this.sent_bytes.get_mut() = 0;
         this.home = Some(self.home.clone());
         Some(TailBuf { block, length: 0 })
     }
@@ -452,6 +455,16 @@ impl Slice {
     /// Whether its memory can be unmapped instead of being reused, which the allocator's cannot.
     pub(super) fn can_be_spliced(&self) -> bool {
         self.block().page.is_some()
+    }
+
+    /// Notes that a response has sent this slice.
+    pub(super) fn count_sent(&self) {
+        self.block().sent_bytes.fetch_add(self.length, Ordering::Relaxed);
+    }
+
+    /// How many times responses have sent the whole block.
+    pub(super) fn times_sent(&self) -> usize {
+        self.block().sent_bytes.load(Ordering::Relaxed) / self.block().capacity
     }
 
     /// Ensures that the pages of this slice are never written again.

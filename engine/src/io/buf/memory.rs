@@ -157,9 +157,20 @@ fn block_at(
     page: Option<Arc<HugePage>>,
     padded: Option<NonNull<u8>>,
 ) -> NonNull<Block> {
-    let (references, (home, cache, is_spliced)) = (AtomicUsize::new(1), Default::default());
-    let block =
-        Block { references, memory, capacity, class, page, padded, home, cache, is_spliced };
+    let references = AtomicUsize::new(1);
+    let (home, cache, is_spliced, sent_bytes) = Default::default();
+    let block = Block {
+        references,
+        memory,
+        capacity,
+        class,
+        page,
+        padded,
+        home,
+        cache,
+        is_spliced,
+        sent_bytes,
+    };
     NonNull::from(Box::leak(Box::new(block)))
 }
 

@@ -17,7 +17,10 @@ use crate::{
         buf::{Chain, Slice},
         sys,
     },
-    limits::{SEND_PIECE_BYTES, SPLICE_MIN_BYTES, SPLICE_SLICE_MIN_BYTES, SPLICE_SLICES_MAX},
+    limits::{
+        SEND_PIECE_BYTES, SPLICE_AFTER_SENDS, SPLICE_MIN_BYTES, SPLICE_SLICE_MIN_BYTES,
+        SPLICE_SLICES_MAX,
+    },
 };
 
 thread_local! {
@@ -37,9 +40,19 @@ struct Pipe {
     null: OwnedFd,
 }
 
-/// Splicing a small part of a buffer saves less than replacing the buffer costs.
+/// Splicing a small part of a buffer, or a buffer with few readers, saves less than replacing the
+/// buffer costs.
 fn is_worth_splicing(slice: &Slice) -> bool {
-    slice.len() >= SPLICE_SLICE_MIN_BYTES && slice.can_be_spliced()
+    slice.len() >= SPLICE_SLICE_MIN_BYTES
+        && slice.can_be_spliced()
+        && slice.times_sent() >= SPLICE_AFTER_SENDS
+}
+
+/// Notes that a response has sent `bytes`, so that later readers may get them spliced.
+pub(super) fn count_sent(bytes: &Chain) {
+    if bytes.len() >= SPLICE_MIN_BYTES {
+        bytes.slices().iter().for_each(Slice::count_sent);
+    }
 }
 
 impl Piece {

@@ -19,7 +19,10 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use super::{Accepted, splice::Piece};
+use super::{
+    Accepted,
+    splice::{self, Piece},
+};
 use crate::{
     io::{
         buf::{Chain, Slice, TailBuf},
@@ -145,6 +148,7 @@ impl Stream {
                 Err(error) => return Err(error),
             }
         }
+        splice::count_sent(bytes);
         Ok(())
     }
 
