@@ -51,7 +51,7 @@ impl DiskMetrics {
         self.meter.flush_durations()
     }
 
-    /// The current value of one of [`DISK_METRICS`].
+    /// The current value of one of [`DISK_METRICS`] or [`WRITE_METRICS`].
     #[must_use]
     pub fn value(&self, metric: &DiskMetric) -> f64 {
         (metric.value)(&self.meter.read(io::monotonic_ns()))
@@ -73,7 +73,7 @@ pub struct DiskMetric {
     value: fn(&Reading) -> f64,
 }
 
-/// All such metrics.
+/// The metrics of fsyncs.
 pub const DISK_METRICS: [DiskMetric; 5] = [
     DiskMetric {
         name: "millrace_disk_flushes_total",
@@ -102,6 +102,30 @@ pub const DISK_METRICS: [DiskMetric; 5] = [
     },
 ];
 
+/// The metrics of appends, their route and their cost.
+pub const WRITE_METRICS: &[DiskMetric] = &[
+    DiskMetric {
+        name: "millrace_disk_appended_bytes_total",
+        help: "Bytes of batches that leaders and followers have appended.",
+        value: |it| it.writes.appended_bytes as f64,
+    },
+    DiskMetric {
+        name: "millrace_disk_journaled_bytes_total",
+        help: "Appended bytes that went through a journal.",
+        value: |it| it.writes.journaled_bytes as f64,
+    },
+    DiskMetric {
+        name: "millrace_disk_written_bytes_total",
+        help: "Bytes written to segments and synced journals, with padding and zeros.",
+        value: |it| it.writes.device_bytes as f64,
+    },
+    DiskMetric {
+        name: "millrace_disk_recycled_segments_total",
+        help: "Segments that have reused the file of a deleted one.",
+        value: |it| it.writes.recycled_segments as f64,
+    },
+];
+
 /// The disk metrics in Prometheus's text format 0.0.4, at `now_ns` of the monotonic clock.
 pub(crate) fn page_at(disks: &[DiskMetrics], now_ns: u64) -> String {
     let head = |name: &str, help: &str| {
@@ -115,7 +139,7 @@ pub(crate) fn page_at(disks: &[DiskMetrics], now_ns: u64) -> String {
         single("millrace_logging_dropped_lines_total", help, notice::dropped_lines() as f64);
     let help = "Duration above which an fsync counts as slow.";
     page += &single("millrace_disk_flush_budget_seconds", help, FLUSH_BUDGET.as_secs_f64());
-    for DiskMetric { name, help, value } in DISK_METRICS {
+    for DiskMetric { name, help, value } in DISK_METRICS.iter().chain(WRITE_METRICS) {
         page += &head(name, help);
         for disk in disks {
             let labels = format!("{},shard=\"{}\"", disk.label(), disk.shard.0);

@@ -34,6 +34,18 @@ pub(crate) struct Meter {
     flush_began_ns: AtomicU64,
     unanswered_since_ns: AtomicU64,
     flush_durations: Histogram,
+    writes: Writes<Counter>,
+}
+
+/// What the logs have appended, and what that has cost the disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Writes<T> {
+    pub(crate) appended_bytes: T,
+    /// The appended bytes that went through a journal.
+    pub(crate) journaled_bytes: T,
+    /// The bytes of segments, synced journals and zeros, in whole blocks.
+    pub(crate) device_bytes: T,
+    pub(crate) recycled_segments: T,
 }
 
 /// A [`Meter`] at one instant.
@@ -49,6 +61,7 @@ pub(crate) struct Reading {
     pub(crate) flush_age: Duration,
     /// For how long changes have been under way and none has ended; zero without any.
     pub(crate) unanswered: Duration,
+    pub(crate) writes: Writes<u64>,
 }
 
 impl Meter {
@@ -76,6 +89,12 @@ impl Meter {
             over_budget: self.over_budget.load(Relaxed),
             flush_age: age(&self.flush_began_ns),
             unanswered: age(&self.unanswered_since_ns),
+            writes: Writes {
+                appended_bytes: self.writes.appended_bytes.get(),
+                journaled_bytes: self.writes.journaled_bytes.get(),
+                device_bytes: self.writes.device_bytes.get(),
+                recycled_segments: self.writes.recycled_segments.get(),
+            },
         }
     }
 }
@@ -109,6 +128,7 @@ impl Metering {
             flush_began_ns: AtomicU64::new(NEVER),
             unanswered_since_ns: AtomicU64::new(NEVER),
             flush_durations: Histogram::default(),
+            writes: Writes::default(),
         });
         let monotonic_ns = Box::new(move || clock.monotonic_ns());
         Self {
@@ -125,6 +145,11 @@ impl Metering {
     /// The readers' end.
     pub(crate) fn meter(&self) -> Arc<Meter> {
         self.meter.clone()
+    }
+
+    /// The counters of appends and writes.
+    pub(crate) fn writes(&self) -> &Writes<Counter> {
+        &self.meter.writes
     }
 
     /// A flush is in flight until the result is dropped.
@@ -170,6 +195,7 @@ impl Metering {
     /// Adds to [`Metering::written_bytes`].
     pub(super) fn count_written(&self, bytes: usize) {
         self.written_bytes.update(|before| before + bytes as u64);
+        self.writes().device_bytes.add(bytes as u64);
     }
 
     /// A change of the disk is under way until the result is dropped. A disk that hangs at a write

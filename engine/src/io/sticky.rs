@@ -176,6 +176,7 @@ impl<F: DiskFile> StickyFile<F> {
         if !is_synced {
             return change(health, metering, path, file.write_at(ranges, offset)).await;
         }
+        metering.writes().device_bytes.add(ranges.iter().map(|range| range.len() as u64).sum());
         let _in_flight = metering.begin_flush();
         change(health, metering, path, file.write_durably(ranges, offset)).await
     }
@@ -192,6 +193,7 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
     }
 
     async fn write_zeros(&self, offset: u64, length: u64) -> io::Result<()> {
+        self.metering.writes().device_bytes.add(length);
         change(&self.health, &self.metering, &self.path, self.file.write_zeros(offset, length))
             .await
     }

@@ -351,6 +351,15 @@ pub const PERIODIC_CHECK_SYNCS_PER_ROUND: usize = 16;
 /// The pause after each of those syncs.
 pub const PERIODIC_CHECK_PAUSE: Duration = Duration::from_millis(20);
 
+/// A busy log keeps a spare file for at most so many times `file.delete.delay.ms`.
+pub(crate) const SPARE_KEPT_DELAYS: i64 = 10;
+
+/// It does so only while one part in so many of the disk is free, beside the headroom.
+pub(crate) const SPARE_FREE_SHARE: u64 = 20;
+
+/// How often it checks that.
+pub(crate) const SPARE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Largest first step of a segment, in bytes: an append waits for it.
 pub const PREALLOCATE_FIRST_STEP_BYTES: u64 = 256 << 10;
 

@@ -40,12 +40,11 @@ pub(crate) fn unlink_later<E: Env>(shared: &Rc<Shared<E>>, base: Offset, delay: 
     let shared = shared.clone();
     let env = shared.env.clone();
     env.spawn_background(async move {
-        let mut pause = delay;
+        recycle::keep(&shared, base, delay).await;
+        recycle::withdraw(&shared, base).await;
         loop {
-            shared.env.sleep(pause).await;
-            recycle::withdraw(&shared, base).await;
             match unlink_in_steps(&shared, base).await {
-                Err(error) if Error::is_out_of_resources(&error) => pause = PAUSE,
+                Err(error) if Error::is_out_of_resources(&error) => shared.env.sleep(PAUSE).await,
                 _done_or_left => return,
             }
         }

@@ -122,6 +122,7 @@ pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>, bytes: usize) {
     if needs_check {
         periodic_check::enqueue(shared);
     }
+    shared.disk().metering().writes().appended_bytes.add(bytes as u64);
     journal::route(shared, bytes as u64);
 }
 

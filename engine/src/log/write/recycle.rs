@@ -1,16 +1,20 @@
 //! Reuses the file of a deleted segment for a new segment of the same log, which saves
-//! zero-filling.
+//! zero-filling, the journal and the fsync of each file.
 //!
-//! A file is available only during `file.delete.delay.ms`, for which it would be kept anyway.
+//! A file is available during `file.delete.delay.ms`, for which it would be kept anyway. A busy log
+//! keeps it longer, because retention checks are further apart than that by default.
+//!
 //! Invariant: the [`RecycleGuard`] is durable before the file gets its new name. It is removed only
 //! after sealing or recovery has durably truncated the stale bytes.
 
-use std::{io, rc::Rc};
+use std::{io, rc::Rc, time::Duration};
 
 use crate::{
     batch::Header,
     io::{Disk, DiskFile, Env, OpenMode},
-    limits::{DIRECT_ALIGNMENT_BYTES, RECYCLED_SEGMENT_MS},
+    limits::{
+        DIRECT_ALIGNMENT_BYTES, RECYCLED_SEGMENT_MS, SPARE_CHECK_INTERVAL, SPARE_KEPT_DELAYS,
+    },
     log::{
         format::{
             names::{DELETED_SUFFIX, LOG_SUFFIX, RECYCLE_GUARD_SUFFIX, file_name},
@@ -32,6 +36,49 @@ pub(crate) fn offer<E: Env>(state: &mut State<E>, segment: &Segment<FileOf<E>>) 
     }
 }
 
+/// Waits for the `delay` of the removed segment at `base`, and then for as long as the log is
+/// likely to reuse its file and the disk has space.
+pub(crate) async fn keep<E: Env>(shared: &Shared<E>, base: Offset, delay: Duration) {
+    let (since_ns, since_position) = (shared.env.monotonic_ns(), shared.state.borrow().tail.end());
+    let is_wanted = || {
+        let state = shared.state.borrow();
+        let waited = Duration::from_nanos(shared.env.monotonic_ns() - since_ns);
+        let appended_bytes = state.tail.end().saturating_sub(since_position);
+        can_recycle(shared, &state) && will_be_reused(&state, base, appended_bytes, waited)
+    };
+    shared.env.sleep(delay).await;
+    while is_wanted() && shared.volume.has_space_for_spares(&shared.dir).await {
+        shared.env.sleep(delay.min(SPARE_CHECK_INTERVAL)).await;
+    }
+}
+
+/// Whether a log reaches the spare at `base` in time, if it goes on as it has while that `waited`.
+fn will_be_reused<E: Env>(
+    state: &State<E>,
+    base: Offset,
+    appended_bytes: u64,
+    waited: Duration,
+) -> bool {
+    let Some((spare, earlier)) = state.tasks.recycler.find(base) else { return false };
+    let active = state.segments.back().expect("a log has a segment");
+    let appends = |bytes: u64, within_ms: i64| {
+        appended_bytes as f64 * within_ms as f64 > bytes as f64 * waited.as_secs_f64() * 1e3
+    };
+    let (segment_bytes, delay_ms) =
+        (state.settings.segment_bytes, state.settings.file_delete_delay_ms);
+    let ahead_bytes = earlier as u64 * segment_bytes + segment_bytes.saturating_sub(active.size);
+    let limit_ms = delay_ms.saturating_mul(SPARE_KEPT_DELAYS).min(RECYCLED_SEGMENT_MS);
+    state.status.is_open()
+        && spare.max_timestamp_ms < active.max_timestamp_ms()
+        && appends(segment_bytes, RECYCLED_SEGMENT_MS / 2)
+        && appends(appended_bytes + ahead_bytes, limit_ms)
+}
+
+/// A transactional batch would end a guarded segment early.
+fn can_recycle<E: Env>(shared: &Shared<E>, state: &State<E>) -> bool {
+    !state.producers.transactions().is_used() && shared.disk().has_cheap_overwrites()
+}
+
 /// Once this completes, what is left of the removed segment at `base` is the caller's to unlink.
 pub(crate) async fn withdraw<E: Env>(shared: &Shared<E>, base: Offset) {
     shared.state.borrow_mut().tasks.recycler.withdraw(base);
@@ -49,10 +96,7 @@ pub(crate) fn guard_for<E: Env>(
     now_ms: i64,
 ) -> Option<RecycleGuard> {
     let is_fast = now_ms.saturating_sub(state.active().begun_ms()) < RECYCLED_SEGMENT_MS / 2;
-    // A transactional batch would end a guarded segment early.
-    let pays = is_fast
-        && !state.producers.transactions().is_used()
-        && shared.disk().has_cheap_overwrites();
+    let pays = is_fast && can_recycle(shared, state);
     let newest_stale_ms = state.tasks.recycler.oldest()?.max_timestamp_ms;
     let guard = RecycleGuard { newest_stale_ms, leader_epoch: first.partition_leader_epoch };
     (pays && guard.admits(first)).then_some(guard)
@@ -73,6 +117,7 @@ pub(crate) async fn reuse<E: Env>(shared: &Shared<E>, base: Offset) -> io::Resul
     let Some((file, segment)) = renamed?.zip(state.segment(base)) else { return Ok(false) };
     assert!(segment.preallocated == 0 && segment.file.is_none(), "nothing of it has been written");
     (segment.file, segment.preallocated) = (Some(Rc::new(file)), spare.bytes);
+    shared.disk().metering().writes().recycled_segments.add(1);
     Ok(true)
 }
 

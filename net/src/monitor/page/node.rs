@@ -5,7 +5,7 @@ use std::{path::Path, time::Instant};
 use millrace_engine::{
     limits::FLUSH_BUDGET,
     meta::PROTOCOL_LEVEL_MAX,
-    metrics::{DISK_METRICS, DiskMetrics, Distribution},
+    metrics::{DISK_METRICS, DiskMetrics, Distribution, WRITE_METRICS},
     notice,
     shard::{Activity, CacheStatistics},
     types::MirrorState,
@@ -207,7 +207,7 @@ pub(super) fn disks(page: &mut Page, collector: &Collector) {
     let of_directory = |disk: &DiskMetrics| label("log_dir", disk.directory());
     let help = "Duration above which an fsync counts as slow.";
     page.one("millrace_disk_flush_budget_seconds", help, FLUSH_BUDGET.as_secs_f64());
-    for metric in &DISK_METRICS {
+    for metric in DISK_METRICS.iter().chain(WRITE_METRICS) {
         let series = collector.shards().iter().flat_map(|shard| {
             shard.feed.disks.iter().map(|disk| {
                 (

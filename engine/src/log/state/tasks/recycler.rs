@@ -39,6 +39,12 @@ impl Recycler {
         self.spares.front()
     }
 
+    /// The spare of the segment at `base`, and the number of spares that are taken before it.
+    pub(crate) fn find(&self, base: Offset) -> Option<(Spare, usize)> {
+        let at = self.spares.binary_search_by_key(&base, |spare| spare.base).ok()?;
+        Some((self.spares[at], at))
+    }
+
     /// Takes the oldest spare if it `fits`. Call [`Recycler::finish_rename`] afterwards.
     pub(crate) fn take_if(&mut self, fits: impl FnOnce(&Spare) -> bool) -> Option<Spare> {
         let spare = self.spares.pop_front_if(|spare| fits(spare))?;

@@ -20,20 +20,23 @@ pub(crate) mod tail_budget;
 
 use std::{
     cell::{Cell, OnceCell, RefCell},
+    path::Path,
     rc::{Rc, Weak},
     sync::Arc,
+    time::Duration,
 };
 
 use super::{Shared, tasks::journaled::JournalKind};
 use crate::{
     io::{
-        Env,
+        Disk, Env,
         cache_budget::{CacheAccount, CacheBudget},
         health::DiskHealth,
         meter::Metering,
         rates::{NodeRates, SharedRate, Traffic},
         sticky::StickyDisk,
     },
+    limits::{SPARE_CHECK_INTERVAL, SPARE_FREE_SHARE},
     log::pacing::journal_demand::JournalDemand,
 };
 use cache::Cache;
@@ -91,6 +94,8 @@ struct Shortages {
     logs: Rc<Cell<usize>>,
     /// Whether a log has begun to refuse since [`Volume::take_shortage`] was last called.
     has_begun: Cell<bool>,
+    /// Spare segment files may stay until this monotonic time, without another look at the disk.
+    spares_fit_until: Cell<Duration>,
 }
 
 /// The limits that hold for all logs together.
@@ -328,6 +333,19 @@ impl<E: Env> Volume<E> {
     #[must_use]
     pub fn is_out_of_space(&self) -> bool {
         self.inner.shortages.logs.get() > 0
+    }
+
+    /// Whether the disk of `dir` has enough free space to keep the files of deleted segments.
+    pub(in crate::log) async fn has_space_for_spares(&self, dir: &Path) -> bool {
+        let fit_until = &self.inner.shortages.spares_fit_until;
+        let now = Duration::from_nanos(self.env().monotonic_ns());
+        if now >= fit_until.get()
+            && let Ok(space) = self.disk().space(dir).await
+            && space.usable_bytes > space.headroom_bytes() + space.total_bytes / SPARE_FREE_SHARE
+        {
+            fit_until.set(now + SPARE_CHECK_INTERVAL);
+        }
+        now < fit_until.get() && !self.is_out_of_space()
     }
 
     /// Flushes of the whole device completed so far.

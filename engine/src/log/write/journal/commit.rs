@@ -210,6 +210,7 @@ impl<E: Env> Committer<E> {
             commit.bytes += taken.bytes.len() as u64;
             commit.records += acknowledge(&taken.log, kind, taken.end);
         }
+        self.volume.disk().metering().writes().journaled_bytes.add(commit.bytes);
         self.start_segment_work(commit);
         let delay_ns = if kind == JournalKind::Synced { self.delay.after(commit) } else { 0 };
         if large_bytes > 0 && self.journal().route() == Route::Gathered {
