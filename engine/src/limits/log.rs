@@ -188,6 +188,13 @@ pub const CLOCK_JUMP_GUARD_MS: i64 = 300_000;
 /// Longest flush that the operator does not hear of.
 pub const FLUSH_BUDGET: Duration = Duration::from_millis(500);
 
+/// Space of so many bytes is allocated in one piece, also if it is zero-filled afterwards.
+pub(crate) const ALLOCATE_FROM_BYTES: u64 = 1 << 20;
+
+/// No producer waits for a checkpoint's fsync, so a log behind a journal reserves its space from so
+/// many times fewer bytes on. Below that, the fsync would write more metadata than it saves zeros.
+pub(crate) const JOURNAL_RESERVE_TIMES: u64 = 6;
+
 /// A log that grows by so many bytes between two flushes has its space reserved instead of zeroed.
 pub const RESERVE_FROM_BYTES_PER_FLUSH: u64 = 48 << 10;
 

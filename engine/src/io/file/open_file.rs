@@ -27,9 +27,6 @@ const ALIGNMENT: u64 = DIRECT_ALIGNMENT_BYTES as u64;
 /// on ext4: 0.65 times the throughput at 64 KiB, 0.87 at 1 MiB).
 const INLINE_WRITE_BYTES: usize = 256 << 10;
 
-/// Space of this size or more is asked for in one piece.
-const ALLOCATE_BYTES: u64 = 1 << 20;
-
 /// An open file; clones share the descriptor.
 #[derive(Clone)]
 pub struct RealFile {
@@ -167,9 +164,6 @@ impl DiskFile for RealFile {
     }
 
     async fn allocate(&self, offset: u64, length: u64) -> io::Result<bool> {
-        if length < ALLOCATE_BYTES {
-            return Ok(false);
-        }
         let fd = self.open.fd.clone();
         self.open.disk.blocking.run(move || sys::allocate(fd.as_fd(), offset, length)).await
     }

@@ -15,7 +15,7 @@ use super::{checkpoint, displaced, out_of_space, recycle, seal};
 use crate::{
     error::Error,
     io::{Disk, DiskFile, Env, OpenMode, health::SpaceClaim},
-    limits::DIRECT_ALIGNMENT_BYTES,
+    limits::{ALLOCATE_FROM_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_RESERVE_TIMES},
     log::{
         format::names::{LOG_SUFFIX, file_name},
         state::{
@@ -143,7 +143,9 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
     assert!(plan.length > 0, "a step prepares something");
     assert!(plan.from.is_multiple_of(ALIGNMENT), "zeros are written directly");
     let _claim = claim_space(shared, plan.length).await?;
-    let is_reserved = file.allocate(plan.from, plan.length).await? && plan.may_be_reserved;
+    let allocates = plan.may_be_reserved || plan.length >= ALLOCATE_FROM_BYTES;
+    let is_reserved =
+        allocates && file.allocate(plan.from, plan.length).await? && plan.may_be_reserved;
     if !is_reserved {
         file.write_zeros(plan.from, plan.length).await?;
     }
@@ -192,7 +194,8 @@ fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
     let usage = state.tasks.preallocator.take_usage(end, monotonic_ms(&shared.env));
     // With a journal, small appends cause no flushes of their own, whatever they did before.
     let journal = shared.volume.journal(JournalKind::of(&state.settings));
-    let bytes_per_flush = usage.bytes_per_flush.max(journal.bytes_per_log());
+    let bytes_per_flush =
+        usage.bytes_per_flush.max(journal.bytes_per_log() * JOURNAL_RESERVE_TIMES);
     let may_be_reserved = bytes_per_flush >= state.settings.reserve_from_bytes_per_flush;
     let has_space = !state.tasks.out_of_space.is_active();
     let fills_new_file = !may_be_reserved && state.segment(base)?.file.is_none();
@@ -204,10 +207,12 @@ fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
     // A file cut in mid-block reaches to the end of that block only if something follows.
     let least = if from > segment.preallocated { needed.max(from + ALIGNMENT) } else { needed };
     let until = (from.max(needed) + step).min(cap.next_multiple_of(ALIGNMENT)).max(least);
+    // A recycled file is up to a batch too short. With zeros there, it needs no fsync of its own.
+    let tops_up = segment.guard.is_some() && cap.saturating_sub(from) <= ALLOCATE_FROM_BYTES;
     (until > from).then(|| Plan {
         file: segment.file.clone(),
         from,
         length: until - from,
-        may_be_reserved,
+        may_be_reserved: may_be_reserved && !tops_up,
     })
 }
