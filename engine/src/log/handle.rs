@@ -63,6 +63,7 @@ impl<E: Env> Log<E> {
             key: volume.next_log_key(),
             volume,
             pool,
+            name: dir.file_name().unwrap_or_default().to_string_lossy().into(),
             dir,
             state: RefCell::new(state),
             on_advance: RefCell::new(None),

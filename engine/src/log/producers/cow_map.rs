@@ -55,11 +55,14 @@ impl<V: Clone> CowMap<V> {
 
     /// The entry of `id`, made by `make` if there is none.
     pub(crate) fn entry(&mut self, id: ProducerId, make: impl FnOnce() -> V) -> &mut V {
-        if self.get(id).is_none() {
-            self.insert(id, make());
+        if self.len >= self.buckets.len() * COW_MAP_BUCKET_ENTRIES {
+            self.grow();
         }
         let at = bucket_of(id, self.buckets.len());
-        Arc::make_mut(&mut self.buckets[at]).get_mut(&id).expect("it is there by now")
+        Arc::make_mut(&mut self.buckets[at]).entry(id).or_insert_with(|| {
+            self.len += 1;
+            make()
+        })
     }
 
     /// Puts an entry in, in place of one that is there.

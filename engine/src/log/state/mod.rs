@@ -50,6 +50,8 @@ pub(crate) struct Shared<E: Env> {
     pub(crate) volume: Volume<E>,
     pub(crate) pool: Pool,
     pub(crate) dir: PathBuf,
+    /// The last part of `dir`, which names the log in a journal.
+    pub(crate) name: Box<str>,
     /// Its name in the record cache.
     pub(crate) key: LogKey,
     pub(crate) state: RefCell<State<E>>,

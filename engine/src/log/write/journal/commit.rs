@@ -241,7 +241,7 @@ impl<E: Env> Committer<E> {
     async fn write_record(&mut self) -> io::Result<()> {
         let (header, file) = (self.headers[self.current()], &self.files[self.current()].file);
         let entries = self.taken.iter().map(|taken| Entry {
-            directory: directory_name(&taken.log),
+            directory: &taken.log.name,
             base: taken.base,
             position: taken.position,
             bytes: &taken.bytes,
@@ -271,7 +271,7 @@ impl<E: Env> Committer<E> {
         let mut free_bytes = record_bytes;
         for log in queued.drain(..) {
             let bytes = new_bytes(&log.state.borrow(), kind);
-            let size = entry_bytes(directory_name(&log), in_memory(bytes));
+            let size = entry_bytes(&log.name, in_memory(bytes));
             let is_wanted =
                 size <= record_bytes && bytes < entry_max && !self.journal().is_closing();
             if is_wanted && size > free_bytes {
@@ -318,11 +318,6 @@ impl<E: Env> Committer<E> {
 /// The bytes at the end of a log that lack the guarantee of this kind of journal.
 fn new_bytes<E: Env>(state: &State<E>, kind: JournalKind) -> u64 {
     state.tail.end() - state.segment_position(kind).max(state.tasks.journaled.position(kind))
-}
-
-fn directory_name<E: Env>(log: &Shared<E>) -> &str {
-    let name = log.dir.file_name().and_then(|name| name.to_str());
-    name.expect("a partition's directory is named after its topic")
 }
 
 /// Returns the number of offsets that were not acknowledged before.
