@@ -16,8 +16,20 @@ pub const UNWRITTEN_PER_LOG_BYTES: usize = 16 << 20;
 /// Unwritten bytes of one log from which on they are written, although a journal has them.
 pub const SEGMENT_WRITE_BYTES: u64 = 256 << 10;
 
-/// From so many unwritten bytes on, a log writes without waiting for its turn after a commit.
-pub(crate) const SEGMENT_WRITE_NOW_BYTES: u64 = 4 * SEGMENT_WRITE_BYTES;
+/// Under load it waits until it has as many bytes as so many of the journal's commits.
+pub(crate) const SEGMENT_WRITE_COMMITS: u64 = 16;
+
+/// It waits for at most so many bytes.
+pub(crate) const SEGMENT_WRITE_MAX_BYTES: u64 = 2 << 20;
+
+/// With so many times that size, a log writes without waiting for its turn after a commit.
+pub(crate) const SEGMENT_WRITE_NOW_TIMES: u64 = 4;
+
+/// A log that commits so many bytes at a time skips the synced journal.
+pub(crate) const DIRECT_COMMIT_BYTES: u64 = 96 << 10;
+
+/// The same for a log in a recycled file, if one device flush covers all files.
+pub(crate) const DIRECT_RECYCLED_COMMIT_BYTES: u64 = 12 << 10;
 
 /// A journal counts as busy for so many nanoseconds after a commit.
 pub(crate) const JOURNAL_BUSY_NS: u64 = 10_000_000;
@@ -46,7 +58,7 @@ pub const JOURNAL_RECORD_BYTES: usize = 1 << 20;
 /// The size of a commit group, in bytes, above which the cached journal takes only small entries.
 pub const JOURNAL_GROUP_BYTES: u64 = 256 << 10;
 
-/// The synced journal takes batches below so many bytes, whichever route is best for larger ones.
+/// No commit waits for a producer whose batches are smaller than so many bytes.
 pub const JOURNAL_SMALL_ENTRY_BYTES: u64 = 8 << 10;
 
 /// An urgent checkpoint of a journal writes its logs in at most so many steps, one after the other.
@@ -119,14 +131,11 @@ pub(crate) const COMMIT_DELAY_SCORE_TIMES: f64 = 1.25;
 /// The length of a trial with or without the commit delay, in nanoseconds.
 pub(crate) const COMMIT_DELAY_TRIAL_NS: u64 = 20_000_000;
 
+/// A commit of so many bytes is limited by the disk's bandwidth, so the next one does not gather.
+pub(crate) const JOURNAL_GATHER_BELOW_BYTES: u64 = 128 << 10;
+
 /// The longest wait of a commit that gathers large batches, in nanoseconds.
 pub(crate) const JOURNAL_GATHER_MAX_NS: u64 = 2_000_000;
-
-/// The length of a trial of another route for large batches, in nanoseconds.
-pub(crate) const ROUTE_TRIAL_NS: u64 = 100_000_000;
-
-/// After a change of the route, so many nanoseconds pass before its measurement begins.
-pub(crate) const ROUTE_SETTLE_NS: u64 = 50_000_000;
 
 /// A period of the best option lasts as long as so many trials.
 pub(crate) const TRIAL_PERIOD_TIMES: u64 = 4;

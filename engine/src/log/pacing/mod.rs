@@ -1,8 +1,6 @@
-//! Policies for when disk I/O may start, and which way it takes. They do no I/O and know neither
-//! logs nor files.
+//! Policies for when disk I/O may start. They do no I/O and know neither logs nor files.
 
 pub(crate) mod commit_delay;
 pub(crate) mod journal_demand;
-pub(crate) mod route;
 pub(crate) mod throttler;
 mod trials;

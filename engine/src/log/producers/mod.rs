@@ -212,6 +212,13 @@ impl Producers {
         is_stored.then_some(oldest.base_offset)
     }
 
+    /// Whether a producer has as many batches beyond `ack_end` as Kafka's clients keep in flight.
+    pub(crate) fn is_blocked(&self, id: ProducerId, ack_end: Offset) -> bool {
+        self.known.get(id).is_some_and(|Producer { batches, .. }| {
+            batches.len() == PRODUCER_BATCHES_KEPT && batches[0].last_offset >= ack_end
+        })
+    }
+
     /// Tells the time at which the next batches come.
     pub(crate) fn at(&mut self, now_ms: i64) -> &mut Self {
         self.now_ms = now_ms;

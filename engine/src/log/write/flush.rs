@@ -12,8 +12,7 @@
 //! not cover all files, or if a log wrote into space that was reserved but not zero-filled.
 //!
 //! Bulk writes take turns with the flushes. Each log then writes all that has gathered in one
-//! request, and one flush covers a write of every log. Small writes never wait for a flush, and
-//! neither do bulk writes if the device has proved faster that way.
+//! request, and one flush covers a write of every log. Small writes never wait for a flush.
 //!
 //! A failed flush is never retried. It fails every log on the disk, in all shards.
 
@@ -24,7 +23,7 @@ use std::{
     time::Duration,
 };
 
-use super::{journal, seal, writer};
+use super::{seal, writer};
 use crate::{
     io::{Disk, DiskFile, Env, FlushScope},
     limits::FLUSH_TIMER_STEP,
@@ -229,6 +228,9 @@ fn begin<E: Env>(log: &Shared<E>) {
         state.writer.end()
     };
     let position = state.writer.position();
+    let journaled = state.tasks.journaled.furthest().map_or(0, |entry| entry.position);
+    let new_bytes = position.saturating_sub(journaled.max(state.tasks.flusher.durable_position()));
+    state.tasks.journaled.count_commit(new_bytes);
     state.tasks.flusher.begin(position, target);
 }
 
@@ -247,7 +249,6 @@ fn end<E: Env>(log: &Rc<Shared<E>>) {
         state.offsets.acknowledge(target);
         state.offsets
     };
-    journal::count_acknowledged(log);
     log.changed.notify();
     log.notify_listener(&offsets);
     seal::start(log);

@@ -12,10 +12,7 @@ use super::{flush, preallocate};
 use crate::{
     io::{DiskFile, Env, buf::IoRange},
     limits::{BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES},
-    log::{
-        pacing::route::Route,
-        state::{FileOf, Shared, State, tail::Ranges, tasks::journaled::JournalKind},
-    },
+    log::state::{FileOf, Shared, State, tail::Ranges},
     planted::{AnyBug, is_planted},
     types::Offset,
 };
@@ -49,8 +46,7 @@ pub(crate) fn kick<E: Env>(shared: &Rc<Shared<E>>) {
 
 async fn run<E: Env>(shared: Rc<Shared<E>>) {
     while shared.state.borrow().writer.is_required() {
-        let is_bulk = is_bulk(&shared.state.borrow())
-            && shared.volume.journal(JournalKind::Synced).route() != Route::Overlapped;
+        let is_bulk = is_bulk(&shared.state.borrow());
         let turn =
             if is_bulk { Some(shared.volume.flush_queue().write_turn().await) } else { None };
         let step = next_step(&mut shared.state.borrow_mut());

@@ -44,8 +44,8 @@ pub(crate) struct Journaled {
     is_queued: [bool; 2],
     /// By kind of journal and by job.
     is_deferred: [[bool; 2]; 2],
-    /// The end of the large batch whose acknowledgement is being timed, and when it was appended.
-    sample: Option<(Offset, u64)>,
+    /// The moving average of what the log makes durable at a time, on either route.
+    commit_bytes: u64,
     has_left: bool,
 }
 
@@ -72,14 +72,16 @@ impl Journaled {
         self.is_deferred[kind as usize][job as usize] = false;
     }
 
-    /// Times the batch that ends at `end`, unless an earlier one is being timed.
-    pub(crate) fn begin_sample(&mut self, end: Offset, now_ns: u64) {
-        self.sample.get_or_insert((end, now_ns));
+    /// Notes that a record of a journal, or an fsync, covers so many new `bytes` of the log.
+    pub(crate) fn count_commit(&mut self, bytes: u64) {
+        if bytes > 0 {
+            self.commit_bytes = (7 * self.commit_bytes + bytes) / 8;
+        }
     }
 
-    /// Returns when the timed batch was appended, once `ack_end` covers it.
-    pub(crate) fn end_sample(&mut self, ack_end: Offset) -> Option<u64> {
-        self.sample.take_if(|(end, _)| *end <= ack_end).map(|(_, since_ns)| since_ns)
+    /// The moving average of these commits.
+    pub(crate) fn commit_bytes(&self) -> u64 {
+        self.commit_bytes
     }
 
     /// The newest entry, if the log has ever had one.

@@ -12,13 +12,12 @@ use std::{
 
 use crate::{
     io::Env,
-    limits::JOURNAL_RETRY_NS,
+    limits::{
+        JOURNAL_RETRY_NS, SEGMENT_WRITE_BYTES, SEGMENT_WRITE_COMMITS, SEGMENT_WRITE_MAX_BYTES,
+    },
     log::{
         event::Event,
-        pacing::{
-            journal_demand::JournalDemand,
-            route::{Route, RouteChoice},
-        },
+        pacing::journal_demand::JournalDemand,
         state::{
             FileOf, Shared,
             tasks::journaled::{Job, JournalKind},
@@ -66,11 +65,12 @@ pub(crate) struct Journal<E: Env> {
     files: RefCell<Vec<Rc<JournalFile<E>>>>,
     queue: RefCell<Vec<Weak<Shared<E>>>>,
     deferred: RefCell<VecDeque<(Weak<Shared<E>>, Job)>>,
-    route: RefCell<RouteChoice>,
-    /// The bytes of large batches since the last commit began, and those that the next waits for.
-    large_bytes: Cell<u64>,
+    has_blocked_producer: Cell<bool>,
+    /// The bytes that the next commit waits for.
     awaited_bytes: Cell<u64>,
     last_commit_ns: Cell<u64>,
+    /// The moving average of the size of a commit.
+    commit_bytes: Cell<u64>,
     bytes_per_log: Cell<u64>,
     generation: Cell<u64>,
     /// A checkpoint is wanted for all generations below this one.
@@ -95,10 +95,10 @@ impl<E: Env> Journal<E> {
             files: RefCell::default(),
             queue: RefCell::default(),
             deferred: RefCell::default(),
-            route: RefCell::new(RouteChoice::new()),
-            large_bytes: Cell::new(0),
+            has_blocked_producer: Cell::new(false),
             awaited_bytes: Cell::new(0),
             last_commit_ns: Cell::new(0),
+            commit_bytes: Cell::new(0),
             bytes_per_log: Cell::new(0),
             generation: Cell::new(0),
             wanted_below: Cell::new(0),
@@ -188,41 +188,42 @@ impl<E: Env> Journal<E> {
             .find_map(|(log, job)| Some((log.upgrade()?, job)))
     }
 
-    /// Counts a large batch, and returns its route.
-    pub(crate) fn choose_route(&self, bytes: u64, now_ns: u64) -> Route {
-        self.large_bytes.update(|before| before + bytes);
+    /// Counts a batch for [`Journal::gather`].
+    pub(crate) fn count_arrival(&self, bytes: u64) {
         let awaited_bytes = self.awaited_bytes.get();
         self.awaited_bytes.set(awaited_bytes.saturating_sub(bytes));
         if (1..=bytes).contains(&awaited_bytes) {
             self.has_work.notify();
         }
-        self.route.borrow_mut().choose(bytes, now_ns)
     }
 
-    /// The bytes of the large batches that were appended since the last call.
-    pub(crate) fn take_large_bytes(&self) -> u64 {
-        self.large_bytes.take()
+    /// Notes that a producer has all its requests in flight.
+    pub(crate) fn note_blocked_producer(&self) {
+        self.has_blocked_producer.set(true);
     }
 
-    /// Completes when large batches with so many more `bytes` have been appended.
+    /// Whether that was noted since the last call.
+    pub(crate) fn take_blocked_producer(&self) -> bool {
+        self.has_blocked_producer.take()
+    }
+
+    /// Completes when so many more `bytes` have been appended.
     pub(crate) async fn gather(&self, bytes: u64) {
         self.awaited_bytes.set(bytes);
         self.has_work.wait_for(|| (self.awaited_bytes.get() == 0).then_some(())).await;
     }
 
-    /// The route that large batches take now.
-    pub(crate) fn route(&self) -> Route {
-        self.route.borrow().current()
-    }
-
-    /// Counts the time from the append of a large batch to its acknowledgement.
-    pub(crate) fn count_wait(&self, waited_ns: u64) {
-        self.route.borrow_mut().count_wait(waited_ns);
-    }
-
-    /// Notes the end of a commit.
-    pub(crate) fn count_commit(&self, now_ns: u64) {
+    /// Notes the end of a commit of `bytes`.
+    pub(crate) fn count_commit(&self, now_ns: u64, bytes: u64) {
         self.last_commit_ns.set(now_ns);
+        self.commit_bytes.update(|average| (15 * average + bytes) / 16);
+    }
+
+    /// The unwritten bytes from which a log writes its segment. A commit may wait behind such a
+    /// write, so it is large only if the commits are.
+    pub(crate) fn segment_write_bytes(&self) -> u64 {
+        (self.commit_bytes.get() * SEGMENT_WRITE_COMMITS)
+            .clamp(SEGMENT_WRITE_BYTES, SEGMENT_WRITE_MAX_BYTES)
     }
 
     /// When the last commit ended, or 0.

@@ -6,7 +6,7 @@
 
 use std::{io, path::PathBuf, rc::Rc, time::Duration};
 
-use super::{bypass, checkpoint::Checkpoint, count_acknowledged, deferred, files};
+use super::{bypass, checkpoint::Checkpoint, deferred, files};
 use crate::{
     error::Error,
     io::{
@@ -15,8 +15,9 @@ use crate::{
         race,
     },
     limits::{
-        BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_GATHER_MAX_NS, JOURNAL_GROUP_BYTES,
-        JOURNAL_RECORD_BYTES, JOURNAL_SMALL_ENTRY_BYTES,
+        BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_GATHER_BELOW_BYTES,
+        JOURNAL_GATHER_MAX_NS, JOURNAL_GROUP_BYTES, JOURNAL_RECORD_BYTES,
+        JOURNAL_SMALL_ENTRY_BYTES,
     },
     log::{
         format::{
@@ -24,10 +25,7 @@ use crate::{
             in_memory,
             journal::{Entry, HEADER_BYTES, Header, RECORD_OVERHEAD_BYTES, entry_bytes},
         },
-        pacing::{
-            commit_delay::{Commit, CommitDelay},
-            route::Route,
-        },
+        pacing::commit_delay::{Commit, CommitDelay},
         recovery,
         state::{
             Shared, State,
@@ -198,7 +196,6 @@ impl<E: Env> Committer<E> {
     /// Writes one record and acknowledges its appends.
     async fn commit(&mut self) -> io::Result<()> {
         self.take_queued();
-        let large_bytes = self.journal().take_large_bytes();
         if self.taken.is_empty() {
             return Ok(());
         }
@@ -206,17 +203,20 @@ impl<E: Env> Committer<E> {
         self.write_record().await?;
         let (kind, ended_ns) = (self.kind, self.volume.env().monotonic_ns());
         let mut commit = Commit { began_ns, ended_ns, records: 0, bytes: 0 };
+        let mut gathers = self.journal().take_blocked_producer() && kind == JournalKind::Synced;
         for taken in self.taken.drain(..) {
             commit.bytes += taken.bytes.len() as u64;
             commit.records += acknowledge(&taken.log, kind, taken.end);
+            // A producer that also waits for followers has no response yet.
+            gathers &= taken.log.state.borrow().offsets.high_watermark() >= taken.end;
         }
         self.volume.disk().metering().writes().journaled_bytes.add(commit.bytes);
         self.start_segment_work(commit);
         let delay_ns = if kind == JournalKind::Synced { self.delay.after(commit) } else { 0 };
-        if large_bytes > 0 && self.journal().route() == Route::Gathered {
+        if gathers && commit.bytes < JOURNAL_GATHER_BELOW_BYTES {
             // Producers answer each acknowledgement with another batch, which may be a bit smaller.
             let longest = Duration::from_nanos((ended_ns - began_ns).min(JOURNAL_GATHER_MAX_NS));
-            let bytes = large_bytes.min(commit.bytes).saturating_sub(JOURNAL_SMALL_ENTRY_BYTES - 1);
+            let bytes = commit.bytes.saturating_sub(JOURNAL_SMALL_ENTRY_BYTES - 1);
             race(self.journal().gather(bytes), self.volume.env().sleep(longest)).await;
         } else if delay_ns > 0 && self.journal().has_queued() {
             // A client with one request in flight has queued nothing, and would gain nothing.
@@ -227,7 +227,7 @@ impl<E: Env> Committer<E> {
 
     /// Starts the writes that are due after `commit`, so that each delays at most the next commit.
     fn start_segment_work(&mut self, commit: Commit) {
-        self.journal().count_commit(commit.ended_ns);
+        self.journal().count_commit(commit.ended_ns, commit.bytes);
         deferred::start_next(self.journal(), commit.bytes);
         let (used, capacity) = (self.position - HEADER_BYTES, self.file_bytes - HEADER_BYTES);
         if self.paced.as_mut().is_some_and(|paced| paced.advance(used, capacity)) {
@@ -309,6 +309,7 @@ impl<E: Env> Committer<E> {
         if state.tasks.journaled.add(self.kind, NewestEntry { position: to, end, generation }) {
             self.members.push(log.clone());
         }
+        state.tasks.journaled.count_commit(bytes);
         let bytes = state.tail.chain(from, to);
         self.taken.push(Taken { log: log.clone(), base, position, bytes, end });
         true
@@ -334,7 +335,6 @@ fn acknowledge<E: Env>(log: &Rc<Shared<E>>, kind: JournalKind, end: Offset) -> u
         (before, state.offsets)
     };
     flush::schedule(log);
-    count_acknowledged(log);
     log.notify_listener(&offsets);
     offsets.ack_end().distance_from(before).unsigned_abs()
 }

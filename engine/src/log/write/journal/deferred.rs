@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use crate::{
     io::Env,
-    limits::{JOURNAL_BUSY_NS, SEGMENT_WRITE_BYTES, SEGMENT_WRITE_NOW_BYTES},
+    limits::{JOURNAL_BUSY_NS, SEGMENT_WRITE_NOW_TIMES},
     log::{
         state::{
             Shared,
@@ -26,9 +26,10 @@ use crate::{
 /// Queues or starts what a log needs after the journal has taken its appends.
 pub(super) fn plan<E: Env>(log: &Rc<Shared<E>>, journal: &Journal<E>) {
     let unwritten_bytes = log.state.borrow().unwritten_bytes();
-    if unwritten_bytes >= SEGMENT_WRITE_NOW_BYTES {
+    let write_bytes = journal.segment_write_bytes();
+    if unwritten_bytes >= SEGMENT_WRITE_NOW_TIMES * write_bytes {
         writer::kick(log);
-    } else if unwritten_bytes >= SEGMENT_WRITE_BYTES && !log.state.borrow().writer.is_running() {
+    } else if unwritten_bytes >= write_bytes && !log.state.borrow().writer.is_running() {
         try_queue(log, journal, Job::Write);
     }
     match preallocate::need(log) {
@@ -63,7 +64,7 @@ fn try_queue<E: Env>(log: &Rc<Shared<E>>, journal: &Journal<E>, job: Job) -> boo
 
 /// Starts one job after a commit of `bytes`, and more after a large commit.
 pub(super) fn start_next<E: Env>(journal: &Journal<E>, bytes: u64) {
-    for _ in 0..=2 * bytes / SEGMENT_WRITE_BYTES {
+    for _ in 0..=2 * bytes / journal.segment_write_bytes() {
         let Some((log, job)) = journal.take_deferred() else { return };
         log.state.borrow_mut().tasks.journaled.end_deferral(journal.kind(), job);
         // A log that is closing has started all that it needs, and its files may be gone.

@@ -19,8 +19,12 @@ use std::{io, rc::Rc};
 
 use super::{flush, writer};
 use crate::{
-    io::{DiskFile, Env},
-    limits::{JOURNAL_SMALL_ENTRY_BYTES, SEGMENT_WRITE_BYTES},
+    batch::Header,
+    io::{Disk, DiskFile, Env, FlushScope},
+    limits::{
+        BULK_WRITE_BYTES, DIRECT_COMMIT_BYTES, DIRECT_RECYCLED_COMMIT_BYTES,
+        JOURNAL_SMALL_ENTRY_BYTES,
+    },
     log::state::{Shared, tasks::journaled::JournalKind, volume::Volume},
     planted::{AnyBug, is_planted},
 };
@@ -39,26 +43,36 @@ pub(crate) fn route<E: Env>(shared: &Rc<Shared<E>>, bytes: u64) {
         }
         return bypass(shared, kind);
     }
-    if kind == JournalKind::Synced && bytes >= JOURNAL_SMALL_ENTRY_BYTES {
-        let now_ns = shared.env.monotonic_ns();
-        let end = shared.state.borrow().offsets.log_end();
-        shared.state.borrow_mut().tasks.journaled.begin_sample(end, now_ns);
-        // The largest batches would be written to their segments right after the journal.
-        if journal.choose_route(bytes, now_ns).skips_journal() || bytes >= SEGMENT_WRITE_BYTES {
-            return bypass(shared, kind);
-        }
+    if kind == JournalKind::Synced && skips_journal(shared, bytes) {
+        return bypass(shared, kind);
     }
+    journal.count_arrival(bytes);
     if shared.state.borrow_mut().tasks.journaled.try_enqueue(kind) {
         journal.push(shared);
     }
 }
 
-/// Tells the choice of the route how long a large batch has waited, if it is acknowledged now.
-pub(super) fn count_acknowledged<E: Env>(shared: &Shared<E>) {
-    let state = &mut *shared.state.borrow_mut();
-    if let Some(since_ns) = state.tasks.journaled.end_sample(state.offsets.ack_end()) {
-        let waited_ns = shared.env.monotonic_ns() - since_ns;
-        shared.volume.journal(JournalKind::Synced).count_wait(waited_ns);
+/// Whether a write of its own costs a log less than writing a batch of `bytes` twice.
+fn skips_journal<E: Env>(shared: &Shared<E>, bytes: u64) -> bool {
+    let state = shared.state.borrow();
+    let is_recycled = state.segments.back().is_some_and(|segment| segment.guard.is_some())
+        && !state.tasks.preallocator.may_be_reserved(state.tail.end());
+    let least_bytes = match is_recycled.then(|| shared.disk().flush_scope()) {
+        Some(FlushScope::Disk) => DIRECT_RECYCLED_COMMIT_BYTES,
+        Some(FlushScope::File) => BULK_WRITE_BYTES,
+        None => DIRECT_COMMIT_BYTES,
+    };
+    state.tasks.journaled.commit_bytes().max(bytes) >= least_bytes
+}
+
+/// Tells the synced journal if the producer of a new batch can send no more until it gets a
+/// response.
+pub(crate) fn note_producer<E: Env>(shared: &Shared<E>, header: &Header) {
+    let state = shared.state.borrow();
+    if header.size_bytes() as u64 >= JOURNAL_SMALL_ENTRY_BYTES
+        && state.producers.is_blocked(header.producer_id, state.offsets.ack_end())
+    {
+        shared.volume.journal(JournalKind::of(&state.settings)).note_blocked_producer();
     }
 }
 
