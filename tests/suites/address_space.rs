@@ -16,6 +16,8 @@ fn a_broker_writes_more_than_its_address_space_holds() {
     let value = vec![7; 1_000_000];
     for n in 0..2_400 {
         assert!(link.produce("t", n % 2, &value).is_ok(), "after {n} MB: {}", broker.log());
+        // The cache grows only for a reader that it has missed.
+        link.fetch("t", n % 2, (n / 4).into()).expect("fetched");
     }
     assert!(link.fetch("t", 0, 0).expect("fetched").len() > value.len());
 }

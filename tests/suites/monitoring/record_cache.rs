@@ -46,8 +46,11 @@ fn four_consumers_share_one_copy() {
         eventually(series, || listener.value(series).filter(|value| *value >= least as f64))
     };
     write(&broker, RECORDS);
-    assert!(read(&broker, RECORDS) < bytes / 4, "recent records come from memory");
-    reaches("millrace_cache_hit_bytes_total", 4 * bytes);
+    // The second round gets the same buffers spliced.
+    for _ in 0..2 {
+        assert!(read(&broker, RECORDS) < bytes / 4, "recent records come from memory");
+    }
+    reaches("millrace_cache_hit_bytes_total", 8 * bytes);
     assert_eq!(listener.value("millrace_cache_miss_bytes_total"), Some(0.0));
 
     broker.stop(Signal::Terminate);
@@ -77,6 +80,7 @@ fn the_cache_gives_memory_back_to_another_program_of_its_cgroup() {
     let broker = Broker::start(options.with_shards(1).with(LISTENER, &listener.0));
     let used_mb = || listener.value("millrace_cache_used_bytes").map(|bytes| bytes / 1e6);
     write(&broker, RECORDS);
+    read(&broker, RECORDS);
     eventually("the cache is full", || used_mb().filter(|used| *used > 60.0));
     let resident_bytes = || kernel::resident_bytes(broker.pid()).expect("the broker is alive");
     let before = resident_bytes();

@@ -469,13 +469,17 @@ fn an_ended_shard_leaves_no_descriptor_open() {
     assert!(count() <= before + 5, "{} descriptors after, {before} before", count());
 }
 
-/// Fills so many large buffers of `pool` with `byte`.
+/// Fills so many large buffers of `pool` with `byte`, as if many readers had got them.
 fn filled(pool: &Pool, count: usize, byte: u8) -> Chain {
     let mut chain = Chain::new();
     for _ in 0..count {
         let mut buffer = pool.take(256 << 10).expect("the pool is large enough");
         buffer.append(&vec![byte; 256 << 10]);
         chain.push(buffer.freeze());
+    }
+    for _ in 0..crate::limits::SPLICE_AFTER_SENDS {
+        assert!(splice::Piece::of(&chain, 0).is_none(), "the first readers get copies");
+        splice::count_sent(&chain);
     }
     chain
 }

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use super::{journal::replay, *};
 use crate::log::{
-    JournalDemand, JournalOptions, is_journal_name, pacing::route::Route,
-    state::tasks::journaled::JournalKind,
+    JournalDemand, JournalOptions, is_journal_name, state::tasks::journaled::JournalKind,
 };
 
 const MEMORY_BYTES: usize = 128 << 20;
@@ -65,7 +64,7 @@ fn assert_survives_a_power_cut(world: World, logs: &[Log<FakeEnv>]) {
 #[test]
 fn logs_that_fill_at_the_same_pace_write_one_after_each_commit() {
     let (world, logs) = start(12, 16 << 20);
-    let writes: Vec<usize> = (0..100).map(|_| commit(&world, &logs, 4_000, &logs)).collect();
+    let writes: Vec<usize> = (0..300).map(|_| commit(&world, &logs, 1_200, &logs)).collect();
     assert_eq!((writes.iter().max(), writes.iter().sum()), (Some(&1), 12));
     assert_survives_a_power_cut(world, &logs);
 }
@@ -123,52 +122,73 @@ fn a_group_that_overflows_a_record_takes_two_commits_and_no_segment_write() {
     assert_eq!(world.sim.disk().syncs() - syncs, 2);
 }
 
-/// Appends large batches on a slow disk, and waits for each round, until `route` has its trial.
-fn load_until(world: &World, logs: &[Log<FakeEnv>], route: Route) {
-    world.sim.set_sync_ms(Some((20, 20)));
-    for _ in 0..100 {
-        send_to_each(world, logs, 16_000);
-        while !logs.iter().all(is_acknowledged) {
+/// The bytes that `load` appends, those that go through the journal, and those that are written.
+pub(super) fn count_writes(world: &World, load: impl FnOnce()) -> [u64; 3] {
+    let writes = world.volume.disk().metering().writes();
+    let counters = [&writes.appended_bytes, &writes.journaled_bytes, &writes.device_bytes];
+    let before = counters.map(|counter| counter.get());
+    load();
+    [0, 1, 2].map(|at| counters[at].get() - before[at])
+}
+
+#[test]
+fn a_log_skips_the_journal_while_its_commits_are_large() {
+    let (world, logs) = start(1, 16 << 20);
+    let commit_batches = |count| {
+        (1..count).for_each(|_| send_to_each(&world, &logs, 60_000));
+        commit(&world, &logs, if count > 1 { 60_000 } else { 100 }, &logs);
+    };
+    for (count, is_journaled) in [(8, false), (1, true)] {
+        (0..16).for_each(|_| commit_batches(count));
+        let [appended, journaled, _] = count_writes(&world, || commit_batches(count));
+        assert_eq!(journaled, if is_journaled { appended } else { 0 });
+    }
+    assert_survives_a_power_cut(world, &logs);
+}
+
+#[test]
+fn a_commit_waits_briefly_for_a_producer_that_had_all_its_requests_in_flight() {
+    for (in_flight, waits) in [(4, false), (5, true)] {
+        let (world, logs) = start(1, 16 << 20);
+        (0..20).for_each(|_| _ = commit(&world, &logs, 20_000, &logs));
+        world.sim.set_sync_ms(Some((20, 20)));
+        let send = |base_sequence| {
+            let (producer_id, producer_epoch) = (crate::types::ProducerId(1), 0);
+            let options = BatchOptions {
+                producer_id,
+                producer_epoch,
+                base_sequence,
+                ..BatchOptions::default()
+            };
+            world.send(&logs[0], &[&[7; 9_000]], &options).expect("taken");
+        };
+        (0..in_flight).for_each(send);
+        while !is_acknowledged(&logs[0]) {
             assert!(world.sim.run_through(1), "work goes on");
         }
-        if world.volume.journal(JournalKind::Synced).route() == route {
-            return;
-        }
+        send(in_flight);
+        world.sim.advance(Duration::from_millis(21));
+        assert_eq!(is_acknowledged(&logs[0]), !waits);
+        world.sim.advance(Duration::from_millis(2));
+        assert!(is_acknowledged(&logs[0]));
     }
-    panic!("{route:?} gets no trial");
 }
 
 #[test]
-fn a_gathering_commit_waits_for_as_many_batches_as_the_last_one_had_but_not_for_ever() {
-    let (world, logs) = start(4, 16 << 20);
-    load_until(&world, &logs, Route::Gathered);
-    let send_and_pause = |senders| {
-        let before = world.volume.journal(JournalKind::Synced).last_commit_ns();
-        send_to_each(&world, senders, 16_000);
-        world.sim.advance(Duration::from_millis(1));
-        assert_eq!(world.volume.journal(JournalKind::Synced).last_commit_ns(), before);
-    };
-    send_and_pause(&logs[..1]);
-    send_and_pause(&logs[1..]);
-    world.sim.advance(Duration::from_micros(19_500));
-    assert!(logs.iter().all(is_acknowledged), "one commit of 20 ms has taken all four");
-    send_and_pause(&logs[..1]);
-    world.sim.advance(Duration::from_millis(20));
-    assert!(!is_acknowledged(&logs[0]), "it has waited for the other three");
-    world.sim.advance(Duration::from_millis(2));
-    assert!(is_acknowledged(&logs[0]));
+fn segment_writes_grow_with_the_commits() {
+    let (world, logs) = start(8, 32 << 20);
+    let writes: usize = (0..60).map(|_| commit(&world, &logs, 30_000, &logs)).sum();
+    assert!(writes <= 2 * logs.len(), "{writes} writes for 1.8 MB in each log");
+    assert_survives_a_power_cut(world, &logs);
 }
 
 #[test]
-fn a_busy_disk_tries_each_route_and_keeps_what_it_has_acknowledged() {
-    for route in [Route::Segments, Route::Overlapped] {
-        let (world, logs) = start(4, 4 << 20);
-        load_until(&world, &logs, route);
-        assert!(logs.iter().all(|log| log.offsets().durable_end() == end(log)));
-        send_to_each(&world, &logs, 16_000);
-        world.sim.run(20);
-        assert_survives_a_power_cut(world, &logs);
-    }
+fn many_slow_logs_write_each_byte_twice() {
+    let (world, logs) = start(50, 4 << 20);
+    let load = || (0..200).for_each(|_| _ = commit(&world, &logs, 1_000, &logs));
+    let [appended, _, written] = count_writes(&world, load);
+    assert!(written * 10 <= appended * 22, "{written} bytes written for {appended}");
+    assert_survives_a_power_cut(world, &logs);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     error::Kind,
     io::{Spawn, cache_budget::CacheBudget},
-    limits::{CACHE_CHECK_INTERVAL_MS, CACHE_UNUSED_CHECKS},
+    limits::{CACHE_CHECK_INTERVAL_MS, CACHE_INITIAL_BYTES, CACHE_UNUSED_CHECKS},
     log::{CacheStatistics, format::names},
 };
 
@@ -62,6 +62,23 @@ fn written_batches_are_read_from_memory_also_after_the_log_has_gone_idle() {
     assert_eq!((figures.hit_bytes, figures.miss_bytes), (2 * contents.len() as u64, 0));
     assert!(world.pool.in_use_bytes() < 64 << 10, "the cache takes nothing from appends");
     assert!(world.files().iter().any(|(_, file)| file.starts_with(&contents)));
+}
+
+#[test]
+fn the_cache_grows_only_with_time_or_for_a_reader_that_it_has_missed() {
+    let (world, _) = with_cache(Sim::new(SEED), 1024 * MIB);
+    let (log, _) = world.open(&Settings { segment_bytes: 4 << 20, ..Settings::default() });
+    let grown_mib = |written_mib: usize| {
+        let before = statistics(&world).used_bytes;
+        (0..4 * written_mib).for_each(|_| _ = world.append(&log, &[&vec![7; 250_000]]));
+        statistics(&world).used_bytes.saturating_sub(before) >> 20
+    };
+    grown_mib(CACHE_INITIAL_BYTES / MIB + 16);
+    assert_eq!(grown_mib(8), 0);
+    world.sim.advance(Duration::from_secs(1));
+    assert!((2..=5).contains(&grown_mib(8)));
+    (0..16).for_each(|offset| _ = world.read(&log, Offset(offset), 1));
+    assert!((2..=5).contains(&grown_mib(8)));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{retention::apply, *};
+use super::{pacing::count_writes, retention::apply, *};
 use crate::{io::fake::FaultPoint, limits::RECYCLED_SEGMENT_MS};
 
 const RECYCLED: &str = "00000000000000000016.log";
@@ -98,5 +98,53 @@ fn what_a_start_cuts_off_a_recycled_file_is_reported() {
         let world = world.power_cut();
         world.sim.disk().edit(&file(RECYCLED), |bytes| bytes[2 * BATCH_BYTES + at] ^= 1);
         assert!(world.open(&settings()).1.cut_bytes > BATCH_BYTES as u64);
+    }
+}
+
+/// Appends a batch of 16 KB every 5 s, with retention checks at the default interval.
+fn run_minutes(world: &World, log: &Log<FakeEnv>, minutes: u32) {
+    for second in (5..=60 * minutes).step_by(5) {
+        world.sim.advance(Duration::from_secs(5));
+        world.append(log, &[&[1; 16_000]]);
+        if second % 300 == 0 {
+            apply(world, log);
+        }
+    }
+}
+
+/// A log that fills a segment in 40 s, two minutes after its third retention check.
+fn busy_under_retention() -> (World, Log<FakeEnv>) {
+    let world = World::fresh();
+    let (log, _) = world.open(&Settings { segment_bytes: 128 << 10, ..settings() });
+    journal::enable(&world.volume, 1 << 20);
+    run_minutes(&world, &log, 17);
+    (world, log)
+}
+
+fn spare_files(world: &World) -> usize {
+    world.sim.disk().names(dir()).iter().filter(|name| name.ends_with(".log.deleted")).count()
+}
+
+#[test]
+fn with_the_default_timers_a_busy_log_reuses_its_files_and_skips_the_journal() {
+    let (world, log) = busy_under_retention();
+    let recycled = &world.volume.disk().metering().writes().recycled_segments;
+    let before = recycled.get();
+    let [_, journaled, _] = count_writes(&world, || run_minutes(&world, &log, 2));
+    assert_eq!((recycled.get() - before, journaled), (3, 0));
+    let all = world.read_all(&log);
+    let world = world.power_cut();
+    journal::replay(&world.sim).expect("replayed");
+    assert!(world.read_all(&world.open(&settings()).0) == all);
+}
+
+#[test]
+fn spare_files_go_when_space_is_short_or_the_log_falls_silent() {
+    for (free_bytes, seconds) in [(4_200 << 10, 3), (1 << 30, 8 * 60)] {
+        let (world, _log) = busy_under_retention();
+        assert!(spare_files(&world) >= 3);
+        world.sim.disk().set_room(world.sim.disk().used_bytes() + free_bytes);
+        world.sim.advance(Duration::from_secs(seconds));
+        assert_eq!(spare_files(&world), 0, "with {free_bytes} bytes free");
     }
 }
