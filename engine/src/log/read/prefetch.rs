@@ -5,6 +5,9 @@
 
 use std::{rc::Rc, time::Duration};
 
+use futures_util::future::join_all;
+use smallvec::SmallVec;
+
 use crate::{
     io::{DiskFile, Env},
     limits::READ_AHEAD_IDLE_MS,
@@ -33,14 +36,16 @@ pub(crate) fn follow<E: Env>(
     }
 }
 
-/// Reads ahead until the stream's window is full, its reader is back or memory is short.
+/// Reads all pieces of the stream's window at once, as far as there is memory for them.
 async fn fill<E: Env>(shared: Rc<Shared<E>>, file: Rc<FileOf<E>>, id: u64) {
-    let streams = shared.volume.read_ahead();
-    while let Some((at, length)) = streams.next_piece(&shared, id) {
-        let piece = file.read_at(at, length).await;
-        if !streams.put(id, at, piece.ok()) {
-            return;
-        }
+    let (streams, file) = (shared.volume.read_ahead(), &file);
+    let (mut reads, mut after) = (SmallVec::<[_; 8]>::new(), None);
+    while let Some((at, length)) = streams.next_piece(&shared, id, after) {
+        reads.push(async move { (at, file.read_at(at, length).await) });
+        after = Some(at + length as u64);
+    }
+    for (at, piece) in join_all(reads).await {
+        streams.put(id, at, piece.ok());
     }
 }
 

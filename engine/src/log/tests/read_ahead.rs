@@ -192,13 +192,29 @@ fn a_failed_read_ahead_is_the_readers_to_meet() {
     let log = on_disk(&world, 300, &Settings::default());
     let (first, _) = fetch(&world, &log, Offset(0), FETCH_BYTES);
     let (second, _) = fetch(&world, &log, next_offset(&first), FETCH_BYTES);
-    world.sim.disk().fail(FaultPoint::Read, 0, libc::EIO);
+    world.sim.disk().fail_until_healed(FaultPoint::Read, libc::EIO);
     world.sim.settle();
+    world.sim.disk().heal();
     let from = next_offset(&second);
     let (third, waited) = fetch(&world, &log, from, FETCH_BYTES);
     assert!(waited > 0, "the reader asks the disk itself");
     assert!(next_offset(&third) > from);
     assert!(log.failure().is_none());
+}
+
+#[test]
+fn one_failed_piece_among_those_in_flight_leaves_no_gap() {
+    let world = roomy(64 << 20);
+    let log = on_disk(&world, 100, &Settings::default());
+    let (expected, _) = in_order(&world, &log, || world.sim.settle());
+    for failing in 0..2 {
+        let (read, _) = in_order(&world, &log, || {
+            world.sim.disk().fail(FaultPoint::Read, failing, libc::EIO);
+            world.sim.settle();
+            world.sim.disk().heal();
+        });
+        assert!(read == expected);
+    }
 }
 
 /// Five readers of long answers took all buffers: producers were told to come back, and nothing

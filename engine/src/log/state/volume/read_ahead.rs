@@ -54,9 +54,9 @@ struct Stream<E: Env> {
     /// Bytes ahead, below which more are read; 0 until the reader has gone on once.
     window_bytes: usize,
     used_ns: u64,
-    /// A piece is being read.
-    reading: bool,
-    /// Its reader is back and waits for that piece.
+    /// The number of pieces that are being read.
+    reading: usize,
+    /// Its reader is back and waits for those pieces.
     claimed: bool,
 }
 
@@ -168,7 +168,7 @@ impl<E: Env> ReadAhead<E> {
             ahead: if keeps { read.rest } else { Chain::new() },
             window_bytes: if is_sequential { window_bytes } else { 0 },
             used_ns: shared.env.monotonic_ns(),
-            reading: false,
+            reading: 0,
             claimed: false,
         });
         id
@@ -220,6 +220,8 @@ impl<E: Env> ReadAhead<E> {
     }
 
     fn has_memory(&self, pool: &Pool, bytes: usize) -> bool {
+        let reading: usize = self.streams.borrow().iter().map(|stream| stream.reading).sum();
+        let bytes = bytes + reading * READ_CHUNK_BYTES;
         pool.leaves_reserve(bytes) && self.held_bytes() + bytes <= self.budget_bytes
     }
 
@@ -255,44 +257,45 @@ impl<E: Env> ReadAhead<E> {
         let mut streams = self.streams.borrow_mut();
         match streams.iter().position(|stream| stream.id == id) {
             None => Some(None),
-            Some(at) if streams[at].reading => None,
+            Some(at) if streams[at].reading > 0 => None,
             Some(at) => Some(Some(streams.swap_remove(at))),
         }
     }
 
-    /// File position and length of the next piece to read.
-    pub(crate) fn next_piece(&self, shared: &Shared<E>, id: u64) -> Option<(u64, usize)> {
+    /// File position and length of the next piece to read, `after` those that are in flight.
+    pub(crate) fn next_piece(
+        &self,
+        shared: &Shared<E>,
+        id: u64,
+        after: Option<u64>,
+    ) -> Option<(u64, usize)> {
         if !self.has_memory(&shared.pool, READ_CHUNK_BYTES) {
             return None;
         }
         let mut streams = self.streams.borrow_mut();
         let stream = streams.iter_mut().find(|stream| stream.id == id)?;
-        if stream.claimed || stream.ahead.len() >= stream.window_bytes {
+        let at = after.unwrap_or(stream.end());
+        if stream.claimed || at - stream.position >= stream.window_bytes as u64 {
             return None;
         }
-        let at = stream.end();
         let left = readable_end(shared, stream.base, stream.generation)?.saturating_sub(at);
         // As other cold reads, a piece ends with its buffer.
         let chunk = READ_CHUNK_BYTES - in_memory(at % DIRECT_ALIGNMENT_BYTES as u64);
         let length = chunk.min(in_memory(left));
-        stream.reading = length > 0;
+        stream.reading += usize::from(length > 0);
         (length > 0).then_some((at, length))
     }
 
-    /// Adds a piece that was read at `at`; whether the stream still wants it.
-    pub(crate) fn put(&self, id: u64, at: u64, piece: Option<Slice>) -> bool {
-        let mut streams = self.streams.borrow_mut();
-        let stream = streams.iter_mut().find(|stream| stream.id == id);
-        let wanted = stream.is_some_and(|stream| {
-            stream.reading = false;
-            let piece = piece
-                .filter(|piece| !piece.is_empty() && stream.window_bytes > 0 && stream.end() == at);
-            let wanted = piece.is_some();
-            piece.into_iter().for_each(|piece| stream.ahead.push(piece));
-            wanted
-        });
-        drop(streams);
+    /// Adds a piece that was read at `at`, unless the one before it is missing.
+    pub(crate) fn put(&self, id: u64, at: u64, piece: Option<Slice>) {
+        if let Some(stream) = self.streams.borrow_mut().iter_mut().find(|stream| stream.id == id) {
+            assert!(stream.reading > 0, "the piece was asked for");
+            stream.reading -= 1;
+            let is_next = stream.window_bytes > 0 && stream.end() == at;
+            if let Some(piece) = piece.filter(|piece| is_next && !piece.is_empty()) {
+                stream.ahead.push(piece);
+            }
+        }
         self.arrived.notify();
-        wanted
     }
 }
