@@ -457,6 +457,11 @@ impl Slice {
         self.block().page.is_some()
     }
 
+    /// Whether a cache pays for its block.
+    pub(super) fn is_cached(&self) -> bool {
+        self.block().cache.get().is_some()
+    }
+
     /// Notes that a response has sent this slice.
     pub(super) fn count_sent(&self) {
         self.block().sent_bytes.fetch_add(self.length, Ordering::Relaxed);

@@ -318,7 +318,7 @@ pub(crate) const CACHE_READ_SHARE: usize = 8;
 /// A smaller read from disk is not cached, because its entry would cost more than its batches.
 pub(crate) const CACHE_RUN_MIN_BYTES: usize = 4 << 10;
 
-/// A buffer is spliced after so many sends. Two followers and a consumer get copies.
+/// A tail buffer is spliced after so many sends. Two followers and a consumer get copies.
 pub(crate) const SPLICE_AFTER_SENDS: usize = 3;
 
 /// A new record cache takes so many bytes of written batches, and as many from disk, at any speed.

@@ -46,11 +46,8 @@ fn four_consumers_share_one_copy() {
         eventually(series, || listener.value(series).filter(|value| *value >= least as f64))
     };
     write(&broker, RECORDS);
-    // The second round gets the same buffers spliced.
-    for _ in 0..2 {
-        assert!(read(&broker, RECORDS) < bytes / 4, "recent records come from memory");
-    }
-    reaches("millrace_cache_hit_bytes_total", 8 * bytes);
+    assert!(read(&broker, RECORDS) < bytes / 4, "recent records come from memory");
+    reaches("millrace_cache_hit_bytes_total", 4 * bytes);
     assert_eq!(listener.value("millrace_cache_miss_bytes_total"), Some(0.0));
 
     broker.stop(Signal::Terminate);

@@ -40,12 +40,12 @@ struct Pipe {
     null: OwnedFd,
 }
 
-/// Splicing a small part of a buffer, or a buffer with few readers, saves less than replacing the
-/// buffer costs.
+/// Splicing saves less than replacing the buffer costs for a small part of it, and for the first
+/// readers of a tail. A reader of the cache is behind, and gains from the shorter send.
 fn is_worth_splicing(slice: &Slice) -> bool {
     slice.len() >= SPLICE_SLICE_MIN_BYTES
         && slice.can_be_spliced()
-        && slice.times_sent() >= SPLICE_AFTER_SENDS
+        && (slice.is_cached() || slice.times_sent() >= SPLICE_AFTER_SENDS)
 }
 
 /// Notes that a response has sent `bytes`, so that later readers may get them spliced.
