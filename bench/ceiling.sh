@@ -25,6 +25,7 @@
 #   KAFKA=0        leaves Kafka out. PREHEAT (60 s) is its load before the first comparison.
 #   RUNS, DURATION (3 of 5 s), and for `retention` and `sparse` LONG_RUNS, LONG_DURATION (1 of
 #                  12 times DURATION)
+#   WARMUP         seconds before each run, in which a new broker takes its buffers (4)
 #   FACTOR         divides the segment size and both deletion timers in `retention` (32). Its
 #                  warm-up lasts 660 s divided by this.
 #   BACKLOG        the records of the backlog (1.5M)
@@ -42,7 +43,7 @@ shift
 read -ra rows <<< "${*:-${known//|/ }}"
 for name in "${rows[@]}"; do [[ $name =~ ^($known)$ ]] || fail "$usage"; done
 millrace=${MILLRACE_BIN:-millrace} port=${PORT:-9792} preheat=${PREHEAT:-60} factor=${FACTOR:-32}
-runs=${RUNS:-3} duration=${DURATION:-5} warmup=1
+runs=${RUNS:-3} duration=${DURATION:-5} warmup=${WARMUP:-4}
 long_runs=${LONG_RUNS:-1} long_duration=${LONG_DURATION:-$((12 * duration))}
 require_programs "$millrace" jq openssl taskset ${BROKER_BIN:+"$BROKER_BIN"} \
   ${EARLIER_BIN:+"$EARLIER_BIN"} ${DEVICE:+imitated_disk}
@@ -155,7 +156,7 @@ describe_run() {
   figures=$(jq -r 'def per($unit): if . then (. / $unit * 1000 | round) / 1000 else "" end;
     .targets[0] | [if .valid then "yes" else "no" end, (.throughput_records_per_s | round),
       (.ack_latency_us | .p50, .p99 | per(1000)), (.broker_cpu_us_per_record | per(1)),
-      (.backlog_read_bytes_per_s | per(1e6))] | @tsv' "$result")
+      ([.seconds[].metrics.backlog_read_bytes_per_s | numbers][0] | per(1e6))] | @tsv' "$result")
   row "$2" "$1" "$figures" "$(counter_columns "$(rounded 2 "$started + $warmup")" "$seconds" \
     "$(jq '.targets[0].throughput_bytes_per_s' "$result")")" "$disk"
 }
