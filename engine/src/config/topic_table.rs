@@ -112,7 +112,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "60000",
         &[same("log.segment.delete.delay.ms")],
         YES,
-        "How long the file of a deleted segment is kept before it is removed or recycled.",
+        "How long the file of a deleted segment is kept. A busy log may keep it longer, to \
+         recycle it.",
     ),
     row(
         "flush.messages",
