@@ -125,6 +125,13 @@ impl Measurement {
         }
     }
 
+    /// Ends the load at its last known acknowledgement, which may be long before the loss was seen.
+    fn after_loss(mut self, loss: String, scenario: &Workload) -> Self {
+        let end = self.acks.last.max(scenario.warmup());
+        self.samples.truncate(self.samples.partition_point(|it| it.at < end) + 1);
+        Self { loss: Some(loss), cut_at: Some(end), is_unchecked: true, backlog: None, ..self }
+    }
+
     /// Whether every client worked until the end.
     pub fn is_whole(&self) -> bool {
         self.cut_at.is_none()
@@ -307,9 +314,10 @@ pub fn load(
         seen.backlog = Some(BacklogRead { began, before, after });
     }
     let seen = gather(job, client_sets, Measurement { hosts: hosts.finish(), ..seen })?;
-    let Some(loss) = loss() else { return Ok(seen) };
-    let cut_at = Some(seen.acks.last.max(job.scenario.warmup()));
-    Ok(Measurement { loss: Some(loss), cut_at, is_unchecked: true, backlog: None, ..seen })
+    Ok(match loss() {
+        Some(loss) => seen.after_loss(loss, &job.scenario),
+        None => seen,
+    })
 }
 
 /// Waits until the consumers have joined their groups. One that fails meanwhile ends the load.

@@ -98,6 +98,12 @@ impl Remote {
         Ok(best)
     }
 
+    fn note_clock(&mut self, (reading, error): (ClockAnchor, Duration)) {
+        self.clock.offset_us =
+            reading.ns.saturating_sub(ClockAnchor::wall().ns_at(reading.at)) as f64 / 1e3;
+        self.clock.error_us = self.clock.error_us.max(microseconds(error));
+    }
+
     /// Builds the driver here, so that the worker needs no compiler and no downloads.
     fn copy_driver(&self, job: &Job) -> Result<()> {
         let failed = |it| ClientError::invalid(format!("--driver {}: {it}", job.scenario.driver));
@@ -117,6 +123,7 @@ impl ClientSet for Remote {
         self.warmup = job.scenario.warmup();
         let client = Request::Prepare(job, place).send_to(&self.host)?;
         self.reading = self.read_clock()?;
+        self.note_clock(self.reading);
         Ok(client)
     }
 
@@ -151,12 +158,10 @@ impl ClientSet for Remote {
         let Some(results) = self.call_if_alive(Request::Finish)? else {
             return Ok(std::mem::take(&mut self.checkpoint).into_results());
         };
-        let Ok((after, later_error)) = self.read_clock() else { return Ok(results) };
-        let (before, error) = self.reading;
-        let drift = Duration::from_nanos(after.ns.abs_diff(before.ns_at(after.at)));
-        self.clock.offset_us =
-            after.ns.saturating_sub(ClockAnchor::wall().ns_at(after.at)) as f64 / 1e3;
-        self.clock.error_us = self.clock.error_us.max(microseconds(error.max(later_error + drift)));
+        if let Ok((after, error)) = self.read_clock() {
+            let drift = Duration::from_nanos(after.ns.abs_diff(self.reading.0.ns_at(after.at)));
+            self.note_clock((after, error + drift));
+        }
         Ok(results)
     }
 

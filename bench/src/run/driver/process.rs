@@ -105,7 +105,10 @@ impl Process {
     fn start(mut command: Command) -> io::Result<Self> {
         // Inherited, so that its records are as punctual as ours.
         wake_on_time();
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let child =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(|error| {
+                io::Error::other(format!("cannot run {}: {error}", command.get_program().display()))
+            })?;
         let secret = RandomState::new().hash_one(0);
         let mut process = Self { client: String::new(), child, port: 0, secret };
         writeln!(process.child.stdin.as_mut().expect("it is piped"), "{secret}")?;
