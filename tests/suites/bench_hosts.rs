@@ -107,7 +107,7 @@ fn a_sweep_continues_with_the_loads_that_it_has_saved() {
     let texts: Vec<_> = paths.iter().map(|it| fs::read_to_string(it).expect("text")).collect();
     assert!(!texts.concat().contains("hunter2"));
     fs::write(&paths[0], &texts[0][..100]).expect("a torn write");
-    assert!(resume(&["--keys=5"]).contains("has loads with another scenario"));
+    assert!(resume(&["--keys=5"]).contains("has loads with another scenario (keys = 0)"));
     let said = resume(&[]);
     assert!(said.contains("resumed: 2 of its loads"), "{said}");
     let points = result(folder, &said).targets;

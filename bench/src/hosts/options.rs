@@ -89,8 +89,15 @@ impl HostOptions {
     /// The hosts as text, which is the same for a run and its continuation.
     #[must_use]
     pub fn describe(&self) -> String {
-        let Self { hosts, host_dir, worker_hosts, job_workers, job_image, .. } = self;
-        format!("{hosts:?} {host_dir:?} {worker_hosts:?} {job_workers:?} {job_image:?}")
+        let names =
+            |hosts: &[Destination]| hosts.iter().map(|it| &*it.name).collect::<Vec<_>>().join(",");
+        format!(
+            "--hosts={}\n--host-dir={}\n--worker-hosts={}\n--job-workers={}",
+            names(&self.hosts),
+            self.host_dir,
+            names(&self.worker_hosts),
+            self.job_workers.unwrap_or(0)
+        )
     }
 
     /// The arguments of `millrace bench worker --stdio` for a worker that runs clients.

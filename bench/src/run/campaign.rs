@@ -11,7 +11,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use millrace_engine::text::shown_value;
+use millrace_engine::text::{escape_controls, shown_value};
 use millrace_net::client::{
     error::{ClientError, Result},
     murmur2::murmur2,
@@ -62,7 +62,7 @@ impl Campaign {
             ("another version of millrace", VERSION.to_owned()),
             ("another scenario", without_secrets(scenario)),
             ("other targets", targets.join(",")),
-            ("other hosts or brokers", format!("{hosts}, {} workers", lineup.workers.len())),
+            ("other hosts or brokers", format!("{hosts}\n{} --workers", lineup.workers.len())),
         ];
         Self {
             folder: out.join(FOLDER),
@@ -91,9 +91,13 @@ impl Campaign {
         let Some(earlier) = self.read::<BTreeMap<String, String>>(SETUP) else {
             return Err(refused("has no unfinished run; check --out, or omit --resume".to_owned()));
         };
-        if let Some((name, _)) = self.setup.iter().find(|it| earlier.get(it.0) != Some(it.1)) {
+        if let Some((name, now)) = self.setup.iter().find(|it| earlier.get(it.0) != Some(it.1)) {
+            // The shape of a payload topic can change although the command is the same.
+            let lines = earlier.get(name).into_iter().flat_map(|it| it.lines());
+            let changed: Vec<_> = lines.filter(|it| now.lines().all(|now| now != *it)).collect();
             return Err(refused(format!(
-                "has loads with {name}; repeat the first command, or omit --resume to discard them"
+                "has loads with {name} ({}); pass the same again, or omit --resume to discard them",
+                escape_controls(&changed.join(", "))
             )));
         }
         self.is_claimed = true;

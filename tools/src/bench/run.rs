@@ -439,7 +439,9 @@ impl Setup {
     }
 
     fn campaign(&self, scenario: &Workload) -> Outcome<Campaign> {
-        let hosts = format!("{} {:?} {:?}", self.hosts.describe(), self.broker_binary, self.cpus);
+        let binary = self.broker_binary.as_deref().unwrap_or("".as_ref()).display();
+        let cpus = if self.cpus == Cpus::Auto { "auto" } else { "shared" };
+        let hosts = format!("{}\n--broker-binary={binary}\n--cpus={cpus}", self.hosts.describe());
         let mut campaign = Campaign::new(&self.out, scenario, &self.lineup, &hosts);
         if self.resume {
             campaign.resume()?;
