@@ -41,11 +41,12 @@ pub fn blame(target: &TargetFigures) -> Option<String> {
 /// What the timer saw during the loads of `target`, in full sentences.
 pub fn verdict(target: &TargetFigures) -> Option<String> {
     let host = target.host?;
+    let which = if target.hosts.len() > 1 { "The worst host" } else { "The host" };
     let seen = match host.stalls {
-        0 => "The host never stalled for more than 1\u{a0}ms".to_owned(),
-        1 => format!("The host stalled once, for {}", units::duration(host.longest_stall_us)),
+        0 => format!("{which} never stalled for more than 1\u{a0}ms"),
+        1 => format!("{which} stalled once, for {}", units::duration(host.longest_stall_us)),
         count => format!(
-            "The host stalled {count} times, for up to {}",
+            "{which} stalled {count} times, for up to {}",
             units::duration(host.longest_stall_us)
         ),
     };

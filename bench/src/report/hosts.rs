@@ -53,9 +53,12 @@ fn grouped<T, K: PartialEq>(items: impl Iterator<Item = T>, key: impl Fn(&T) -> 
 
 fn table(title: &str, columns: &[&str], rows: impl Iterator<Item = Element>) -> Element {
     let column = |name: &&str| element("th").with("scope", "col").text(name);
-    let head = element("tr").child(column(&title)).children(columns.iter().map(column));
-    let class = if columns == HARDWARE { "hosts hardware" } else { "hosts" };
-    let table = element("table").with("class", class).child(element("thead").child(head));
+    let head = element("tr").child(column(&"host")).children(columns.iter().map(column));
+    let class = if columns == HARDWARE { "by-host hardware" } else { "by-host" };
+    let table = element("table")
+        .with("class", class)
+        .child(element("caption").text(title))
+        .child(element("thead").child(head));
     element("div").with("class", "scroll").child(table.child(element("tbody").children(rows)))
 }
 
