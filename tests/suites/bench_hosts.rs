@@ -117,6 +117,14 @@ fn a_sweep_continues_with_the_loads_that_it_has_saved() {
 }
 
 #[test]
+fn a_load_whose_clients_fail_keeps_the_earlier_ones_for_resuming() {
+    let folder = fresh_folder("bench");
+    let sizes = ["--vary=record_size_bytes=100,30000", "--topic-config=max.message.bytes=20000"];
+    let said = errors(folder.path(), &[STARTED, "--duration=1", sizes[0], sizes[1]]);
+    assert!(said.contains("finished loads: 1;"), "{said}");
+}
+
+#[test]
 fn a_broker_and_a_worker_run_over_pipes_and_leave_nothing() {
     let folder = fresh_folder("bench");
     let (folder, disk) = (folder.path(), folder.path().join("it's $a disk"));
@@ -142,6 +150,7 @@ fn unusable_hosts_are_named_before_anything_starts() {
     for (flags, expected) in [
         ("--hosts=a,down1,down2", "(No route to host); host down2 cannot be reached"),
         ("--hosts=a --host-dir=missing", "host a has no writable directory missing"),
+        ("--hosts=a,b,c", "cannot reach (pass c=ADDRESS)"),
         ("--hosts=a,b", "the targets need 3"),
         ("--hosts=a,b,a", "names a host twice"),
         ("--hosts=-v", "expected [USER@]HOST"),

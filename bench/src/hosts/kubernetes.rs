@@ -4,8 +4,6 @@
 //! then removes the Job, even if this process was killed.
 
 use std::{
-    io::Write,
-    process::Stdio,
     sync::Arc,
     thread,
     time::{Duration, Instant},
@@ -15,12 +13,18 @@ use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
 use serde_json::{Value, json};
 
-use super::{GoOn, Host, HostOptions, interrupted, last_error, tool};
+use super::{
+    GoOn, Host, HostOptions, interrupted,
+    tool::{self, Call},
+};
 use crate::{cache, payload::new_run};
 
 /// The time for scheduling the pods, which may need a new node, and for pulling the image.
 const START_LIMIT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Ends the Job of a killed benchmark if its pods never start.
+const LIFETIME_S: u32 = 7 * 86_400;
 
 /// The states of a container that waiting does not cure.
 const STUCK: [&str; 4] =
@@ -34,12 +38,13 @@ pub(super) struct Job {
 }
 
 impl Job {
-    pub fn create(options: &HostOptions, count: u16) -> Result<Self> {
+    pub fn create(options: &HostOptions, count: u16, go_on: GoOn<'_>) -> Result<Self> {
         let (kubectl, name) = (&options.kubectl, format!("millrace-bench-{:08x}", new_run()));
         let mut text = manifest(options, &name, count).to_string();
         if let Some(patch) = &options.job_patch {
             let file = format!("--patch-file={}", patch.display());
-            text = run(kubectl, &["patch", "--local", "--filename=-", "-ojson", &file], &text)?;
+            text =
+                run(kubectl, &["patch", "--local", "--filename=-", "-ojson", &file], &text, go_on)?;
             let patched: Value = serde_json::from_str(&text).unwrap_or_default();
             if patched["metadata"]["name"] != name || !patched["metadata"]["namespace"].is_null() {
                 return Err(ClientError::invalid(
@@ -47,7 +52,8 @@ impl Job {
                 ));
             }
         }
-        run(kubectl, &["create", "--filename=-"], &text)?;
+        // An interrupted call could leave a Job that nothing deletes.
+        run(kubectl, &["create", "--filename=-"], &text, &|| true)?;
         Ok(Self { kubectl: kubectl.clone(), name })
     }
 
@@ -63,14 +69,14 @@ impl Job {
             if began.elapsed() > START_LIMIT {
                 return Err(self.timed_out(hosts.len()));
             }
-            let pods = run(&self.kubectl, &["get", "pods", &selector, "-ojson"], "")?;
+            let pods = run(&self.kubectl, &["get", "pods", &selector, "-ojson"], "", go_on)?;
             let pods: Value = serde_json::from_str(&pods).unwrap_or_default();
             for pod in pods["items"].as_array().into_iter().flatten() {
                 let id = text(&pod["metadata"]["name"]);
                 let name = format!("{}/{id}", text(&pod["spec"]["nodeName"]));
                 let failed = |cause| ClientError::invalid(format!("pod {id} cannot run: {cause}"));
                 if is_running(pod).map_err(failed)? && hosts.iter().all(|it| it.name() != name) {
-                    let mut attach = tool(&self.kubectl);
+                    let mut attach = tool::command(&self.kubectl);
                     attach.args(["attach", "--stdin", "--quiet", "--container=worker", &id]);
                     let host = Host::spawn(&name, attach, Arc::default());
                     hosts.push(Arc::new(host.map_err(|error| failed(error.to_string()))?));
@@ -91,22 +97,16 @@ impl Job {
 
 impl Drop for Job {
     fn drop(&mut self) {
-        let _expires_by_itself = run(&self.kubectl, &["delete", "job", &self.name], "");
+        let _expires_by_itself = run(&self.kubectl, &["delete", "job", &self.name], "", &|| true);
     }
 }
 
 /// Runs `kubectl` with `input`, and returns its output.
-fn run(kubectl: &str, arguments: &[&str], input: &str) -> Result<String> {
-    let failed = |cause| ClientError::invalid(format!("kubectl {} failed: {cause}", arguments[0]));
-    let mut command = tool(kubectl);
-    command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().map_err(|error| failed(error.to_string()))?;
-    let _its_error_says_more = child.stdin.take().map(|mut it| it.write_all(input.as_bytes()));
-    let output = child.wait_with_output().map_err(|error| failed(error.to_string()))?;
-    if !output.status.success() {
-        return Err(failed(last_error(&output)));
-    }
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+fn run(kubectl: &str, arguments: &[&str], input: &str, go_on: GoOn<'_>) -> Result<String> {
+    let mut command = tool::command(kubectl);
+    command.args(arguments);
+    let output = Call::start(command, input.to_owned()).and_then(|it| it.finish(go_on));
+    output.map_err(|cause| ClientError::invalid(format!("kubectl {}: {cause}", arguments[0])))
 }
 
 fn text(value: &Value) -> String {
@@ -161,6 +161,7 @@ fn manifest(options: &HostOptions, name: &str, count: u16) -> Value {
         "spec": {
             "completions": count, "parallelism": count, "completionMode": "Indexed",
             "backoffLimitPerIndex": 0, "ttlSecondsAfterFinished": 10,
+            "activeDeadlineSeconds": LIFETIME_S,
             "template": {"metadata": {"labels": labels}, "spec": pod},
         },
     })

@@ -9,15 +9,11 @@ mod kubernetes;
 mod options;
 pub(crate) mod pipe;
 mod ssh;
+mod tool;
 
-use std::{
-    os::unix::process::CommandExt,
-    process::{Command, Output},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 pub(crate) use host::{GoOn, Host, Message, VERSION};
-use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Kind, Result};
 pub use options::HostOptions;
 
@@ -52,14 +48,11 @@ impl Hosts {
         let clients_need_java = scenario.points()?.iter().any(|it| it.1.driver == Driver::Java);
         let mut hosts = Self::default();
         hosts.worker_servers.clone_from(&options.worker_bootstrap_server);
-        let addresses = ssh::probe(options, lineup.starts_kafka(), clients_need_java)?;
-        if !go_on() {
-            return Err(interrupted());
-        }
-        let (brokers, workers) = ssh::start(options)?;
+        let addresses = ssh::probe(options, lineup, clients_need_java, go_on)?;
+        let (brokers, workers) = ssh::start(options, go_on)?;
         (hosts.brokers, hosts.workers) = (brokers.into_iter().zip(addresses).collect(), workers);
         if let Some(count) = options.job_workers {
-            let job = hosts.job.insert(kubernetes::Job::create(options, count)?);
+            let job = hosts.job.insert(kubernetes::Job::create(options, count, go_on)?);
             hosts.workers.extend(job.attach(count.into(), go_on)?);
         }
         hosts.all().try_for_each(|host| host.greet(go_on))?;
@@ -130,19 +123,4 @@ fn check(options: &HostOptions, lineup: &Lineup, scenario: &Workload) -> Result<
 /// The error of a run that the user has stopped.
 pub(crate) fn interrupted() -> ClientError {
     ClientError::new(Kind::Closed, "interrupted")
-}
-
-/// The user's `ssh` or `kubectl` command line, ready for more arguments. It has a process group of
-/// its own, so that the results can still be collected after Ctrl-C.
-fn tool(line: &str) -> Command {
-    let mut command = Command::new("sh");
-    command.args(["-c", &format!("exec {line} \"$@\""), "sh"]).process_group(0);
-    command
-}
-
-/// Why a tool has failed.
-fn last_error(output: &Output) -> String {
-    let errors = String::from_utf8_lossy(&output.stderr);
-    let last = errors.lines().map(str::trim).rfind(|it| !it.is_empty());
-    last.map_or_else(|| output.status.to_string(), |it| escape_controls(it).into_owned())
 }

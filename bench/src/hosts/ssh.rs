@@ -3,23 +3,27 @@
 //! The scripts are single lines without backslashes or single quotes, so that any login shell
 //! passes them to `sh` unchanged. The user's text reaches them only as arguments.
 
-use std::{
-    fs, io,
-    process::{Child, Command, Stdio},
-    sync::Arc,
-};
+use std::{fs, net::IpAddr, process::Command, sync::Arc};
 
 use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
 
-use super::{Host, HostOptions, last_error, options::Destination, tool};
-use crate::cache;
+use super::{
+    GoOn, Host, HostOptions, interrupted,
+    options::Destination,
+    tool::{self, Call},
+};
+use crate::{cache, result::Lineup};
 
 const JAVA_VERSION_MIN: u32 = 17;
 
+/// By default, the sshd of a jump host drops some logins if more than ten are under way.
+const LOGINS_MAX: usize = 8;
+
 /// The first value of an option counts, so those of `--ssh` override these.
-const OPTIONS: [&str; 6] = [
+const OPTIONS: [&str; 7] = [
     "-T",
+    "-oRemoteCommand=none",
     "-oBatchMode=yes",
     "-oConnectTimeout=10",
     "-oServerAliveInterval=10",
@@ -50,39 +54,52 @@ fn command(options: &HostOptions, host: &Destination, script: &str, words: &[Str
     let script = script.split_whitespace().collect::<Vec<_>>().join(" ");
     let quoted: String =
         words.iter().map(|it| format!(" '{}'", it.replace('\'', r"'\''"))).collect();
-    let mut ssh = tool(&options.ssh);
+    let mut ssh = tool::command(&options.ssh);
     ssh.args(OPTIONS).args(["--", &host.name, &format!("exec sh -c '{script}' sh{quoted}")]);
     ssh
 }
 
-/// Checks all hosts at once. Returns the address of each of the brokers' hosts.
+/// Checks all hosts. Returns the address of each of the brokers' hosts.
 pub(super) fn probe(
     options: &HostOptions,
-    brokers_need_java: bool,
+    lineup: &Lineup,
     clients_need_java: bool,
+    go_on: GoOn<'_>,
 ) -> Result<Vec<String>> {
     let kinds = [
-        (&options.hosts, ("--host-dir", options.host_dir.as_str()), brokers_need_java),
+        (&options.hosts, ("--host-dir", options.host_dir.as_str()), lineup.starts_kafka()),
         (&options.worker_hosts, ("--worker-dir", &options.worker_dir), clients_need_java),
     ];
     let mut probes = Vec::new();
     for (hosts, directory, needs_java) in kinds {
-        for host in hosts {
-            let words = [directory.1.to_owned(), needs_java.to_string()];
-            let mut ssh = command(options, host, PROBE, &words);
-            ssh.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-            probes.push((host, directory, ssh.spawn()));
+        let words = [directory.1.to_owned(), needs_java.to_string()];
+        let start =
+            |host| (host, Call::start(command(options, host, PROBE, &words), String::new()));
+        for at_once in hosts.chunks(LOGINS_MAX) {
+            for (host, call) in at_once.iter().map(start).collect::<Vec<_>>() {
+                let output = call.and_then(|it| it.finish(go_on));
+                let output = output.map_err(|cause| format!("cannot be reached ({cause})"));
+                probes.push((host, output.and_then(|it| judge(&it, directory))));
+            }
+            if !go_on() {
+                return Err(interrupted());
+            }
         }
     }
+    let is_cluster = options.hosts.len() > 1 && lineup.starts_brokers();
+    let is_loopback = |address: &str| address.parse().is_ok_and(|it: IpAddr| it.is_loopback());
     let (mut addresses, mut problems) = (Vec::new(), Vec::new());
-    for (host, directory, child) in probes {
-        let judged = match child.and_then(Child::wait_with_output) {
-            Ok(it) if it.status.success() => judge(&String::from_utf8_lossy(&it.stdout), directory),
-            Ok(output) => Err(format!("cannot be reached ({})", last_error(&output))),
-            Err(error) => Err(format!("cannot be reached (cannot run ssh: {error})")),
-        };
+    for (index, (host, judged)) in probes.into_iter().enumerate() {
+        let has_peers = is_cluster && index < options.hosts.len();
         let name = || host.name.rsplit('@').next().unwrap_or_default().to_owned();
         match judged {
+            Ok(Some(seen)) if has_peers && host.address.is_none() && is_loopback(&seen) => {
+                problems.push(format!(
+                    "host {0} has the address {seen}, which other nodes cannot reach (pass \
+                     {0}=ADDRESS)",
+                    host.name
+                ));
+            }
             Ok(seen) => addresses.push(host.address.clone().or(seen).unwrap_or_else(name)),
             Err(problem) => problems.push(format!("host {} {problem}", host.name)),
         }
@@ -124,15 +141,15 @@ fn judge(
 
 type Started = Vec<Arc<Host>>;
 
-/// Starts to copy this program to the brokers' hosts and the workers' hosts.
-pub(super) fn start(options: &HostOptions) -> Result<(Started, Started)> {
+/// Copies this program to the brokers' hosts and the workers' hosts, and starts it.
+pub(super) fn start(options: &HostOptions, go_on: GoOn<'_>) -> Result<(Started, Started)> {
     if options.hosts.is_empty() && options.worker_hosts.is_empty() {
         return Ok(Default::default());
     }
     let failed =
         |error| ClientError::invalid(format!("cannot copy millrace to the hosts: {error}"));
     let program: Arc<[u8]> = fs::read("/proc/self/exe").map_err(failed)?.into();
-    let start = |hosts: &[Destination], directory: &str, flags: Vec<String>| {
+    let start = |hosts: &[Destination], directory: &str, flags: Vec<String>| -> Result<Started> {
         let mut words = vec![directory.to_owned(), program.len().to_string()];
         words.extend(cache::worker_environment().iter().map(|it| format!("{}={}", it.0, it.1)));
         words.extend(["./millrace", "bench", "worker", "--stdio"].map(str::to_owned));
@@ -140,7 +157,14 @@ pub(super) fn start(options: &HostOptions) -> Result<(Started, Started)> {
         let spawn = |host: &Destination| {
             Host::spawn(&host.name, command(options, host, START, &words), program.clone())
         };
-        hosts.iter().map(|it| spawn(it).map(Arc::new)).collect::<io::Result<_>>().map_err(failed)
+        let mut started = Vec::new();
+        for at_once in hosts.chunks(LOGINS_MAX) {
+            for host in at_once {
+                started.push(Arc::new(spawn(host).map_err(failed)?));
+            }
+            started.iter().try_for_each(|host| host.greet(go_on))?;
+        }
+        Ok(started)
     };
     Ok((
         start(&options.hosts, &options.host_dir, Vec::new())?,

@@ -412,11 +412,10 @@ impl<'r> Runner<'r> {
         let load = self.put_load(scenario, at);
         let mut load = load.map_err(|it| if self.loss().is_some() { interrupted() } else { it })?;
         load.broker.extend(host_watch::broker_facts(&load.hosts));
-        self.is_complete = load.cut_at.is_none();
         // A load whose clients failed is repeated, because the same outage may have ended the run.
+        self.is_complete = load.is_whole() && load.acks.first_error.is_none();
         if let Some((campaign, slot)) = self.campaign.as_mut().zip(slot)
-            && load.is_whole()
-            && load.acks.first_error.is_none()
+            && self.is_complete
         {
             campaign.save(&slot, &mut load);
         }

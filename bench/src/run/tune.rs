@@ -208,6 +208,7 @@ impl Runner<'_> {
                 advice
                     .recommendations
                     .retain(|it| points[it.point].phase == Some(Phase::Continuous));
+                self.is_complete = false;
                 found.result.valid = false;
                 found.result.invalid_reason = Some(format!("the exploration stopped: {error}"));
             }

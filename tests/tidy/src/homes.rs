@@ -126,6 +126,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "bench/src/accounting/process.rs",
             "tools/src/profiles/file.rs",
             "bench/src/target/nodes.rs",
+            "bench/src/hosts/tool.rs",
         ],
     ),
     ("toml", &["bench/src/scenario/", "tools/src/profiles/contents.rs"]),
