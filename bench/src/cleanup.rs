@@ -67,6 +67,8 @@ impl Temporaries {
 #[derive(Debug, Default)]
 pub struct Cleaner {
     process: Option<Child>,
+    /// Whether the process has something to delete.
+    has_work: bool,
     /// How the names of topics start that could not be deleted, by their cluster and settings.
     undeleted: BTreeMap<String, String>,
 }
@@ -80,7 +82,7 @@ impl Cleaner {
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
         let process =
             command.spawn().map_err(|it| ClientError::from_io("the clean-up process", &it))?;
-        Ok(Self { process: Some(process), undeleted: BTreeMap::new() })
+        Ok(Self { process: Some(process), has_work: false, undeleted: BTreeMap::new() })
     }
 
     /// How the names of a load's topics start. Topics that could not be deleted are used again.
@@ -98,6 +100,7 @@ impl Cleaner {
 
     /// Replaces what is deleted if this process ends.
     pub(crate) fn guard(&mut self, temporaries: &Temporaries) {
+        self.has_work = !temporaries.is_empty();
         if let Some(pipe) = self.process.as_mut().and_then(|it| it.stdin.as_mut()) {
             let line = serde_json::to_string(temporaries).expect("it has only text") + "\n";
             let _the_load_still_deletes_them = pipe.write_all(line.as_bytes());
@@ -107,8 +110,8 @@ impl Cleaner {
 
 impl Drop for Cleaner {
     fn drop(&mut self) {
-        // Waiting closes the pipe first.
-        let _ended_either_way = self.process.as_mut().map(Child::wait);
+        // Waiting closes the pipe first. A process with work goes on in the background.
+        let _ended_either_way = self.process.as_mut().filter(|_| !self.has_work).map(Child::wait);
     }
 }
 

@@ -85,20 +85,37 @@ pub fn names(prefix: &str, count: u32) -> Vec<String> {
     (0..count).map(name).collect()
 }
 
-/// The partitions of `topic` that hold records, with their offsets.
-pub fn filled_partitions(admin: &mut Admin, topic: &TopicInfo) -> Result<Vec<(i32, Range<i64>)>> {
-    let name: Arc<str> = Arc::from(&*topic.name);
-    let places = topic.partitions.iter().map(|it| (name.clone(), it.partition)).collect();
-    let mut offsets = |spec| -> Result<Vec<_>> {
-        let all = admin.list_offsets_of(&places, spec)?.into_iter();
-        // A single lookup waits longer for a leader.
-        all.map(|((_, index), found)| {
-            Ok((index, found.or_else(|_| admin.list_offset(&name, index, spec))?.offset))
-        })
-        .collect()
-    };
-    let ends = offsets(OffsetSpec::Earliest)?.into_iter().zip(offsets(OffsetSpec::Latest)?);
-    Ok(ends.map(|(first, end)| (first.0, first.1..end.1)).filter(|it| !it.1.is_empty()).collect())
+/// Each of these `partitions` with its offset `spec`, in one request for each leader.
+pub fn offsets(
+    admin: &mut Admin,
+    topic: &str,
+    partitions: &[i32],
+    spec: OffsetSpec,
+) -> Result<Vec<(i32, i64)>> {
+    let name: Arc<str> = Arc::from(topic);
+    let places = partitions.iter().map(|it| (name.clone(), *it)).collect();
+    let deadline = Instant::now() + LEADERS_LIMIT;
+    loop {
+        let found = admin.list_offsets_of(&places, spec)?.into_iter();
+        match found.map(|((_, index), it)| Ok((index, it?.offset))).collect::<Result<_>>() {
+            // Apache Kafka names the leaders of a new topic before they serve.
+            Err(error)
+                if (error.is_retriable() || error.is_unknown_topic())
+                    && Instant::now() < deadline =>
+            {
+                thread::sleep(POLL_INTERVAL)
+            }
+            all => return all,
+        }
+    }
+}
+
+/// The offsets of the records in each partition of `topic`.
+pub fn offset_ranges(admin: &mut Admin, topic: &TopicInfo) -> Result<Vec<(i32, Range<i64>)>> {
+    let partitions = Vec::from_iter(topic.partitions.iter().map(|it| it.partition));
+    let mut at = |spec| offsets(admin, &topic.name, &partitions, spec);
+    let ends = at(OffsetSpec::Earliest)?.into_iter().zip(at(OffsetSpec::Latest)?);
+    Ok(ends.map(|(first, end)| (first.0, first.1..end.1)).collect())
 }
 
 fn described(admin: &mut Admin, name: &str) -> Result<Option<TopicInfo>> {

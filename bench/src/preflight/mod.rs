@@ -23,8 +23,8 @@ pub struct Preflight {
     pub volume: String,
     /// Whether a cluster that the benchmark did not start gets as much load as it accepts.
     pub saturates: bool,
-    /// What will stay on a cluster for lack of a permission, a sentence each.
-    pub leftovers: Vec<String>,
+    /// Risks that lose no records, such as topics that will stay, a sentence each.
+    pub warnings: Vec<String>,
     /// Names the first topic that holds other records than the benchmark's, if there is one.
     pub used_topic: Option<String>,
 }
@@ -67,7 +67,7 @@ impl Preflight {
             if access.is_temporary
                 && first_denied(&mut admin, Operation::Delete, &topics)?.is_some()
             {
-                self.leftovers.push(format!(
+                self.warnings.push(format!(
                     "{}: you lack Delete on the topics {TEMPORARY_TOPIC}*, so the loads share \
                      their topics, which stay on the cluster with all records",
                     access.servers
@@ -76,7 +76,12 @@ impl Preflight {
             if !access.is_temporary && self.used_topic.is_none() {
                 let mut reader =
                     security::admin(access.servers, access.reader.unwrap_or(access.admin))?;
-                let used = ownership::first_used(&mut reader, known.values(), access.topics.len())?;
+                let used = ownership::first_used(
+                    &mut reader,
+                    known.values(),
+                    access.topics.len(),
+                    &mut self.warnings,
+                )?;
                 self.used_topic = used.map(|it| format!("{}: {it}", access.servers));
             }
         }
@@ -97,7 +102,7 @@ impl Preflight {
             )));
         }
         if allowed.lacks(Operation::Delete) {
-            self.leftovers.push(format!("{}, so they stay until they expire", lack("Delete")));
+            self.warnings.push(format!("{}, so they stay until they expire", lack("Delete")));
         }
         Ok(())
     }

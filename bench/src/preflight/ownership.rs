@@ -14,7 +14,7 @@ use millrace_net::client::{
 use crate::{
     payload::{MIN_BYTES, Stamp},
     records::STAMP_HEADER,
-    topic::{TEMPORARY_TOPIC, filled_partitions},
+    topic::{TEMPORARY_TOPIC, offset_ranges},
 };
 
 /// How many partitions of a topic are read, and how many records at each of their ends.
@@ -26,11 +26,17 @@ pub fn first_used<'t>(
     admin: &mut Admin,
     topics: impl Iterator<Item = &'t TopicInfo>,
     count: usize,
+    warnings: &mut Vec<String>,
 ) -> Result<Option<String>> {
     let is_reserved = |name: &str| format!("{name}-").starts_with(TEMPORARY_TOPIC);
     for topic in topics.filter(|it| !is_reserved(&it.name)) {
-        let (name, filled) = (Arc::from(&*topic.name), filled_partitions(admin, topic)?);
+        let (name, mut filled) = (Arc::from(&*topic.name), offset_ranges(admin, topic)?);
         let newest = filled.iter().map(|it| it.1.end.unsigned_abs()).max().unwrap_or(0);
+        filled.retain(|it| !it.1.is_empty());
+        if filled.is_empty() && newest > 0 {
+            warnings
+                .push(format!("topic {name} is empty but had records, so it may have consumers"));
+        }
         let written_max = newest.saturating_mul((topic.partitions.len() * count) as u64);
         for (partition, offsets) in
             filled.iter().step_by(filled.len().div_ceil(PARTITIONS_MAX).max(1))
@@ -104,7 +110,9 @@ fn is_unrelated(one: u32, other: u32) -> bool {
 
 /// The values of Kafka's perf tests, and of the commands that stand in for them.
 fn is_random_letters(value: &[u8]) -> bool {
-    value.len() >= 2 * MIN_BYTES && value.iter().all(u8::is_ascii_uppercase)
+    value.len() >= 2 * MIN_BYTES
+        && value.iter().all(u8::is_ascii_uppercase)
+        && (b'A'..=b'Z').filter(|it| value.contains(it)).count() >= 12
 }
 
 #[cfg(test)]
@@ -129,5 +137,6 @@ mod tests {
         assert!(!is_stamped(|it| u128::from(it).to_le_bytes().into()));
         assert!(!is_stamped(|it| u128::from(it + 0x1234_5678).to_le_bytes().into()));
         assert!(!is_stamped(|_| Vec::new()));
+        assert!(!is_random_letters(&b"ACGT".repeat(20)));
     }
 }

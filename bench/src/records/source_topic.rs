@@ -14,7 +14,7 @@ use millrace_net::client::{
 };
 
 use super::SKEWED_KEYS_MAX;
-use crate::{scenario::Workload, security, topic::filled_partitions};
+use crate::{scenario::Workload, security, topic::offset_ranges};
 
 /// The most partitions that are sampled, and the most records and bytes of all of them.
 const PARTITIONS_MAX: usize = 64;
@@ -41,7 +41,8 @@ pub fn read(scenario: &Workload, servers: &str) -> Result<(Vec<Vec<u8>>, Shape)>
     let topic = admin.metadata(Some(&[name]))?.topics.remove(name);
     let topic = topic.ok_or_else(|| ClientError::invalid("there is no such topic"))?;
     topic.failure().map_or(Ok(()), Err)?;
-    let mut filled = filled_partitions(&mut admin, &topic)?;
+    let mut filled = offset_ranges(&mut admin, &topic)?;
+    filled.retain(|it| !it.1.is_empty());
     // The busiest partition has the busiest key, so it is always sampled.
     filled.sort_by_key(|it| Reverse(it.1.end - it.1.start));
     let total: f64 = filled.iter().map(|it| (it.1.end - it.1.start) as f64).sum();

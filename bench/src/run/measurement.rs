@@ -9,8 +9,6 @@ use std::{
 
 use millrace_net::client::{
     admin::{Admin, NewTopic, OffsetSpec},
-    config::ConsumerConfig,
-    consumer::Consumer,
     error::{ClientError, Result},
     security::ClientSecurity,
 };
@@ -179,7 +177,7 @@ pub fn measure(
         if told(Duration::ZERO, 0) { Ok(()) } else { Err(interrupted()) }
     });
     let job = prepared
-        .and_then(|()| starts(&topics, &target.servers, &security))
+        .and_then(|()| starts(&mut admin, &topics))
         .and_then(|starts| Job::new(scenario, &target.servers, starts))
         .map(|job| Job { samples: samples.to_vec(), ..job });
     let mut measured = job.as_ref().map_err(Clone::clone).and_then(|job| {
@@ -206,7 +204,9 @@ pub fn measure(
     let tried = &names[..names.len().min(topics.len() + 1)];
     let deletion = (scenario.topic.is_empty() && !is_abandoned)
         .then(|| Temporaries::new(scenario, &target.servers, tried, Vec::new()).delete());
-    guard(Temporaries::default());
+    if !matches!(&deletion, Some(Err(error)) if error.is_retriable()) {
+        guard(Temporaries::default());
+    }
     let deleted = matches!(deletion, Some(Ok(()))).then(|| prefix.clone());
     let deletion_error = deletion.and_then(Result::err).map(|error| error.to_string());
     if deletion_error.is_some() && !topics.is_empty() {
@@ -222,7 +222,7 @@ fn with_leftover(error: ClientError, prefix: &str) -> ClientError {
     if error == interrupted() {
         return error;
     }
-    ClientError::new(error.kind(), format!("{error}; delete the topics {prefix}* yourself"))
+    ClientError::new(error.kind(), format!("{error}; the topics {prefix}* may be left"))
 }
 
 /// Names the flag to use, because the factor often comes from a file that was written for a larger
@@ -251,13 +251,10 @@ fn wanted(scenario: &Workload, name: &str) -> Result<NewTopic> {
     })
 }
 
-/// Where each partition ends. Also of a new topic: Apache Kafka names leaders before they serve.
-fn starts(topics: &[Topic], servers: &str, security: &ClientSecurity) -> Result<Vec<TopicPart>> {
-    let mut consumer = Consumer::connect_secured(ConsumerConfig::new(servers), security)?;
+/// Where each partition ends.
+fn starts(admin: &mut Admin, topics: &[Topic]) -> Result<Vec<TopicPart>> {
     let part = |(number, Topic { name, partitions, .. }): (usize, &Topic)| {
-        let start =
-            |index: &i32| Ok((*index, consumer.offset(name, *index, OffsetSpec::Latest)?.offset));
-        let starts = partitions.iter().map(start).collect::<Result<_>>()?;
+        let starts = topic::offsets(admin, name, partitions, OffsetSpec::Latest)?;
         Ok(TopicPart { number, name: name.clone(), starts })
     };
     topics.iter().enumerate().map(part).collect()

@@ -38,7 +38,7 @@ impl Consent {
         } else {
             notice!("millrace: {volume}");
         }
-        for line in &found.leftovers {
+        for line in &found.warnings {
             notice!("millrace: {}", escape_controls(line));
         }
         if let Some(used) = found.used_topic.as_ref().filter(|_| !self.allow_used_topic) {
@@ -56,7 +56,7 @@ impl Consent {
         }
         if self.may_ask() && found.saturates {
             confirm("This saturates the cluster, which slows its other clients. Go on?", "--yes")?;
-        } else if self.may_ask() && !found.leftovers.is_empty() {
+        } else if self.may_ask() && !found.warnings.is_empty() {
             confirm("Go on?", "--yes")?;
         }
         Ok(!self.dry_run)

@@ -14,6 +14,10 @@ use crate::client::{
 /// longest framing of the next record.
 const LIBRDKAFKA_MARGIN_BYTES: usize = 100;
 
+/// Java compresses records as they arrive, but here they wait uncompressed. They may take this
+/// many times `buffer.memory`.
+const UNCOMPRESSED_FACTOR_MAX: usize = 4;
+
 impl<O> Accumulator<O> {
     /// Adds a record to a partition at `now`, and takes `owner` if the record is queued.
     ///
@@ -35,8 +39,12 @@ impl<O> Accumulator<O> {
             Some((batch, bytes)) => (batch.charged_bytes, batch.expected_bytes(), bytes),
             None => (0, 0, self.size_alone(record)?),
         };
-        let reserved = if self.batching == Batching::Java { self.batch_size } else { 0 };
-        let charge = plain_bytes.max(reserved).saturating_sub(charged);
+        let needed = match self.batching {
+            Batching::Java if is_new => plain_bytes.max(self.batch_size),
+            Batching::Java => plain_bytes / UNCOMPRESSED_FACTOR_MAX,
+            _ => plain_bytes,
+        };
+        let charge = needed.saturating_sub(charged);
         self.is_exhausted = self.used_bytes + charge > self.memory_bytes
             || matches!(self.batching, Batching::Librdkafka { queued_records, .. }
                 if (1..=self.records).contains(&queued_records));
