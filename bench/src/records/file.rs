@@ -80,10 +80,15 @@ fn directory(path: &Path) -> Result<Vec<Vec<u8>>> {
 
 fn bytes(path: &Path, room: u64) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|it| it.take(room + 1).read_to_end(&mut bytes));
-    if read.map_err(|error| refusal(path, None, error))? as u64 > room {
-        let mib = FileKind::Payload.max_bytes() >> 20;
-        let cause = format!("the values are larger than {mib} MiB, the limit for payload files");
+    let read = File::open(path).and_then(|file| match file.metadata()?.len() {
+        size if size > room => Ok(size),
+        _ => file.take(room + 1).read_to_end(&mut bytes).map(|it| it as u64),
+    });
+    if read.map_err(|error| refusal(path, None, error))? > room {
+        let most = FileKind::Payload.max_bytes();
+        let what = if room == most { "the file" } else { "its directory" };
+        let cause =
+            format!("{what} is larger than {} MiB, the limit for payload files", most >> 20);
         return Err(refusal(path, None, cause));
     }
     Ok(bytes)
