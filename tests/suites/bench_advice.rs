@@ -30,7 +30,7 @@ fn bench(line: &str, has_tools: bool) -> (Option<RunFigures>, Output) {
     let (folder, mut command) = (fresh_folder("advice"), millrace(binary()));
     command.arg("bench").args(line.split_whitespace()).arg("--out").arg(folder.path());
     if !has_tools {
-        command.env("HOME", folder.path()).env("PATH", folder.path());
+        command.env("MILLRACE_BENCH_CACHE", folder.path()).env("PATH", folder.path());
     }
     let output = finish(command, "");
     let result = RunFigures::read(folder.path()).ok();
@@ -67,7 +67,7 @@ fn advice_starts_from_the_users_file_and_says_that_the_client_is_missing() {
     assert_eq!(
         settings(&best).join(" "),
         "acks=all batch.size=1000000 linger.ms=7 compression.type=none enable.idempotence=false \
-         batch.num.messages=500"
+         batch.num.messages=500 socket.nagle.disable=true"
     );
     assert!(best.properties.contains("# For librdkafka, under this load: 20 records/s"));
     assert_eq!((best.present_point, best.confirmed), (Some(best.point), false));

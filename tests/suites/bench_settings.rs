@@ -95,6 +95,8 @@ fn tune_confirms_and_prints_settings_for_each_acks() {
             .text("charts/01-acks-all-ack-latency-by-batch-size-and-linger-ms.svg")
             .contains(">32\u{a0}KiB<")
     );
+    bench.run(&["--rate=20", "--partitions=1"]);
+    assert!(std::fs::metadata(bench.path(&name)).is_err(), "a new result removes old advice");
 }
 
 #[test]

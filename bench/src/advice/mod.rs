@@ -47,7 +47,7 @@ pub struct Search {
     pub question: Question,
     /// The user's present settings, in the order of the axes.
     pub present: Vec<String>,
-    /// Whether the present settings may be recommended.
+    /// Whether the present settings may win a tie. They may not if they lack memory.
     pub may_keep: bool,
     /// The values of `batch.size` that replace one which does not fill, the preferred first.
     pub batch_sizes: Vec<usize>,
@@ -287,7 +287,9 @@ impl<'e> Exploration<'e> {
     ) -> Option<(&'p TargetFigures, Vec<&'p TargetFigures>)> {
         let question = self.advice.question;
         let present = points.extract_if(.., |it| self.is_present(it)).last();
-        let present = present.filter(|_| self.search.may_keep);
+        let fits_best =
+            |old| points.iter().all(|it| judge::fit(old, question) < judge::fit(it, question));
+        let present = present.filter(|old| self.search.may_keep || fits_best(old));
         points.retain(|it| present.is_none_or(|old| judge::is_worth_a_change(it, old, question)));
         judge::winner(points, question).or_else(|| Some((present?, Vec::new())))
     }
@@ -302,11 +304,13 @@ impl<'e> Exploration<'e> {
         let deciding = [Phase::Continuous, Phase::Confirmation].map(of);
         let present = deciding.concat().into_iter().find(|it| self.is_present(it));
         let (best, ties) = deciding.into_iter().find_map(|points| self.winner(points))?;
-        let earlier = [Phase::Screening, Phase::Effect, Phase::Confirmation].map(of).concat();
+        let phases = [Phase::Screening, Phase::Effect, Phase::Confirmation, Phase::Continuous];
+        let mut others = phases.map(of).concat();
+        others.retain(|it| !std::ptr::eq(*it, best));
         let fit = judge::fit(best, question);
         let miss_reason = match (fit, best.phase) {
             (Fit::Misses, _) => best.invalid_reason.clone(),
-            (_, Some(Phase::Continuous)) => stalls::reason(best, &earlier, question),
+            (_, Some(Phase::Continuous)) => stalls::reason(best, &others, question),
             _ => None,
         };
         let index =

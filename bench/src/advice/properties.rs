@@ -146,6 +146,10 @@ fn settings(best: &Recommendation, point: &TargetFigures, scenario: &Workload) -
     let name = sizes[usize::from(load.client() == BatchAs::Java)];
     all.extend(largest.filter(|it| *it > REQUEST_BYTES).map(|it| format!("{name}={it}")));
     all.extend(point.client.get("enable.idempotence").map(|it| format!("enable.idempotence={it}")));
+    // The driver sets this, and older versions of librdkafka have another default.
+    if load.client() == BatchAs::Librdkafka {
+        all.push("socket.nagle.disable=true".to_owned());
+    }
     let (mut names, mut text) = (Vec::new(), String::new());
     for (name, value) in all.iter().filter_map(|it| split_setting(it)) {
         let name = name.trim_start_matches("producer:");

@@ -9,7 +9,7 @@ use crate::{
 /// The latency and the CPU time in microseconds of a load, given its phase and settings.
 type Model = fn(Phase, &Workload) -> (f64, f64);
 
-/// The latency of a load in which every record was late.
+/// The latency of a load that met a stall.
 const STALL_US: f64 = 1.5e6;
 
 /// Lingering adds its time and saves CPU, larger batches save a little, and zstd costs much.
@@ -31,6 +31,7 @@ fn point(name: &str, phase: Phase, trial: &Trial, model: Model) -> TargetFigures
         ..RepetitionFigures::default()
     };
     let stored_ratio = if load.compression_type == "none" { 1.0 } else { 0.3 };
+    let p50 = Some(if latency_us == STALL_US { 1e3 } else { latency_us / 2.0 });
     let count = if phase == Phase::Continuous { 60_000 } else { 1_000 };
     let bytes = 3_000.0 * (1 + load.linger_ms) as f64 * stored_ratio;
     let point = TargetFigures {
@@ -38,7 +39,7 @@ fn point(name: &str, phase: Phase, trial: &Trial, model: Model) -> TargetFigures
         valid: true,
         phase: Some(phase),
         throughput_records_per_s: 1e6 / cpu_us,
-        ack_latency_us: Latency { count, p99: Some(latency_us), ..Latency::default() },
+        ack_latency_us: Latency { count, p50, p99: Some(latency_us), ..Latency::default() },
         records_over_limit: Some(if latency_us >= STALL_US { count } else { 0 }),
         topic: [("replication.factor".to_owned(), "3".to_owned())].into(),
         client: [("acks".to_owned(), load.acks)].into(),
@@ -132,15 +133,24 @@ fn a_batch_size_that_does_not_fill_is_not_recommended() {
 #[test]
 fn an_earlier_stall_counts_but_slow_settings_do_not() {
     let run = explored(600.0, Preference::Cpu, |phase, load| match phase {
-        Phase::Effect if load.linger_ms == 0 => (STALL_US, 50.0),
+        Phase::Effect if load.linger_ms < 20 => (STALL_US, 50.0),
         _ => plausible(phase, load),
     });
-    assert!(run.missed_limits()[0].contains("earlier loads stalled") && !best(&run)[0].confirmed);
+    assert!(run.missed_limits()[0].contains("other loads stalled") && !best(&run)[0].confirmed);
     let run = explored(600.0, Preference::Cpu, |phase, load| match load.linger_ms {
         0 => (STALL_US, 50.0),
         _ => plausible(phase, load),
     });
     assert!(best(&run)[0].confirmed);
+}
+
+#[test]
+fn a_stall_in_one_continuous_run_counts_against_the_next() {
+    let run = explored(600.0, Preference::Cpu, |phase, load| match phase {
+        Phase::Continuous if load.linger_ms == 20 => (STALL_US, 1.0),
+        _ => plausible(phase, load),
+    });
+    assert!(run.missed_limits()[0].contains("other loads stalled"));
 }
 
 #[test]

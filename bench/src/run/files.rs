@@ -14,7 +14,7 @@ use super::{measurement::Measurement, read_back, summary};
 use crate::{
     latency::{Distribution, Interval, write_log},
     report,
-    result::{RunFigures, TargetFigures},
+    result::{Recommendation, RunFigures, TargetFigures},
     scenario::Workload,
     topic::TEMPORARY_TOPIC,
 };
@@ -126,6 +126,11 @@ impl Recorded {
 /// Writes the files of a result to the folder `out`.
 pub(crate) fn write_files(result: &RunFigures, logs: &[Log], out: &Path) -> io::Result<()> {
     fs::create_dir_all(out)?;
+    // The advice of a result that is replaced would pass for that of the new one.
+    let replaced = RunFigures::read(out).ok().and_then(|it| it.advice);
+    for best in replaced.iter().flat_map(|it| &it.recommendations) {
+        let _gone_already = fs::remove_file(out.join(properties_name(best)));
+    }
     let alone = std::slice::from_ref(result);
     fs::write(out.join("result.json"), result.to_json())?;
     fs::write(out.join("result.csv"), report::render_csv(alone))?;
@@ -133,8 +138,7 @@ pub(crate) fn write_files(result: &RunFigures, logs: &[Log], out: &Path) -> io::
     fs::write(out.join("summary.md"), report::render_markdown(alone))?;
     fs::write(out.join("junit.xml"), report::render_junit(alone))?;
     for best in result.advice.iter().flat_map(|it| &it.recommendations) {
-        let name = format!("{}-acks-{}.properties", file_name(&best.target), best.acks);
-        fs::write(out.join(name), &best.properties)?;
+        fs::write(out.join(properties_name(best)), &best.properties)?;
     }
     for log in logs {
         let mut file = BufWriter::new(File::create(out.join(&log.name))?);
@@ -147,6 +151,10 @@ pub(crate) fn write_files(result: &RunFigures, logs: &[Log], out: &Path) -> io::
         file.flush()?;
     }
     Ok(())
+}
+
+fn properties_name(best: &Recommendation) -> String {
+    format!("{}-acks-{}.properties", file_name(&best.target), file_name(&best.acks))
 }
 
 /// Takes one distribution out of a measurement, if it has it.

@@ -193,7 +193,7 @@ impl Runner<'_> {
         let each = plan.extent().1;
         let mut found = self.begin(scenario, Some(self.targets.iter().map(|_| each).sum()))?;
         self.disks.shorten(DISK_WAIT_MAX);
-        let plan = self.checked(plan)?;
+        let plan = self.checked(plan, &mut found.result.notices)?;
         let names: Vec<&str> = self.targets.iter().map(|it| it.name.as_str()).collect();
         let mut points = Vec::new();
         let mut measure = |phase, trials: &[Trial], points: &mut Vec<TargetFigures>| {
@@ -223,7 +223,7 @@ impl Runner<'_> {
 
     /// Tries the present settings on each target, and then the real client, so that an error ends
     /// the run before the search. Returns the plan for the topic and the client that were found.
-    fn checked(&mut self, plan: Plan) -> Result<Plan> {
+    fn checked(&mut self, plan: Plan, notices: &mut Vec<String>) -> Result<Plan> {
         let (load, question) = (plan.check(plan.scenario.driver)?, plan.search.question);
         let mut partitions = 1;
         for target in 0..self.targets.len() {
@@ -236,6 +236,12 @@ impl Runner<'_> {
             Err(unsupported) => unsupported.to_string().split(';').next().map(str::to_owned),
             Ok(load) => match self.try_load(&load, 0) {
                 Ok(_) => None,
+                // The native client takes the security settings of both others. The error may
+                // quote a secret, which is hidden in a notice.
+                Err(error) if load.is_secured() && error != interrupted() => {
+                    notices.push(format!("the real client did not run: {error}"));
+                    Some("it failed on the secured cluster; check --client and the notices".into())
+                }
                 Err(error) => Some(driver::why_unavailable(real, &error).ok_or(error)?),
             },
         };

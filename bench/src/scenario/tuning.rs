@@ -124,6 +124,9 @@ impl Workload {
         let producers = self.producers.max(1);
         let partitions = u64::from(self.partitions.unsigned_abs()).min(self.keys.max(1));
         let batches = 2 * partitions * u64::from(self.topics.div_ceil(producers));
+        // A batch has at least one record, and lives at most about a second beyond its linger.
+        let records = self.rate / f64::from(producers) * (1.0 + self.linger_ms as f64 / 1e3);
+        let batches = (1..batches).find(|it| *it as f64 >= records).unwrap_or(batches);
         let needed = usize::try_from(batches).ok()?.saturating_mul(self.batch_size_bytes);
         let needed = needed.min(BUFFERS_MAX_BYTES / producers as usize);
         let present = self.producer("").ok()?.buffer_memory;
@@ -199,7 +202,7 @@ mod tests {
             load.trial(settings).and_then(|it| it.producer("")).expect("valid").buffer_memory >> 20
         };
         assert_eq!((buffer(&[]), buffer(&present), is_enough), (100, 32, false));
-        for other in ["keys=0", "batch.size=64k", "batch_as=librdkafka"] {
+        for other in ["keys=0", "rate=100", "batch.size=64k", "batch_as=librdkafka"] {
             assert_eq!(buffer(&[other.to_owned()]), 32, "{other}");
         }
     }
