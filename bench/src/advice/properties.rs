@@ -111,6 +111,7 @@ fn findings(best: &Recommendation, point: &TargetFigures, question: Question) ->
         Some(driver) if point.phase == Some(Phase::Continuous) => {
             format!("{high} in a run of {} s with {driver}", question.confirm_duration_s)
         }
+        _ if low == high => high,
         _ => format!("{low} to {high}"),
     };
     let verdict = match (best.fit, &best.miss_reason, &best.unconfirmed_reason) {

@@ -117,7 +117,10 @@ impl<'r> Winner<'_, 'r> {
         }
         let latency = latency_us(point);
         let [low, high] = [latency.lowest, latency.highest].map(units::duration);
-        format!("{low} to {high} in {} short runs", point.repetitions.len())
+        match point.repetitions.len() {
+            1 => "one short run".to_owned(),
+            runs => format!("{low} to {high} in {runs} short runs"),
+        }
     }
 
     pub fn view(&self) -> TargetView<'r> {
@@ -300,9 +303,13 @@ impl<'r> Winner<'_, 'r> {
             .child(element("pre").child(element("code").text(lines)))
     }
 
+    /// The settings of its file.
+    fn lines(&self) -> impl Iterator<Item = &str> {
+        self.best.properties.lines().filter(|it| !it.starts_with('#'))
+    }
+
     fn card(&self, title: &str) -> Element {
-        let lines: Vec<&str> =
-            self.best.properties.lines().filter(|it| !it.starts_with('#')).collect();
+        let lines: Vec<&str> = self.lines().collect();
         let aside = |title: &str, text: String| {
             element("p").with("class", "aside").child(element("b").text(title)).text(text)
         };
@@ -329,7 +336,9 @@ impl<'r> Winner<'_, 'r> {
             let verdict =
                 if fit == Fit::Misses { verdict(fit, point) } else { "within the limit here" };
             let heading = heading("Present settings", verdict, fit != Fit::Misses);
-            let lines = judge::settings_of(point).join("\n");
+            let names = self.lines().filter_map(|it| it.split('=').next());
+            let lines = names.filter_map(|it| Some(format!("{it}={}", point.client.get(it)?)));
+            let lines = lines.collect::<Vec<_>>().join("\n");
             self.figures(heading, point, &lines).with("class", "card winner floor")
         });
         let title = match self.best.fit {

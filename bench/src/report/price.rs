@@ -46,7 +46,7 @@ impl<'r> Price<'r> {
             let outcome = match is_tie(all, one) {
                 true => "a tie".to_owned(),
                 false if all.median > one.median => format!("{by} more"),
-                false => format!("{by} less"),
+                false => format!("{by} less, probably by chance"),
             };
             format!("{with_all} against {with_one} ({outcome})")
         };
