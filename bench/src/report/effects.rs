@@ -103,16 +103,10 @@ fn chart(
     let tick = |(at, value): (usize, &String)| {
         label(x(at), bottom + 18.0, "middle", sweep::shown(name, value))
     };
-    let letters = |value: &String| sweep::shown(name, value).chars().count();
-    let has_room = |step: &usize| {
-        let mut pairs = values.iter().zip(values.iter().skip(*step));
-        pairs.all(|it| (letters(it.0) + letters(it.1)) as f64 * LETTER_PX / 2.0 < x(*step) - x(0))
-    };
-    let step = (1..values.len()).find(has_room).unwrap_or(values.len());
     let mut drawing = frame
         .drawing(&title)
         .child(frame.rows(&up, measure.format))
-        .children(values.iter().enumerate().step_by(step).map(tick))
+        .children(values.iter().enumerate().step_by(tick_step(name, values, x(1) - x(0))).map(tick))
         .child(
             label(left.midpoint(right), bottom + 36.0, "middle", axis_title(name, measure))
                 .with("class", "small"),
@@ -135,6 +129,16 @@ fn chart(
         .filter(|_| all.len() > 1)
         .map(|it| (it.view.tint, it.view.name.clone(), String::new()));
     half(&title, "", legend(key), drawing)
+}
+
+/// The least number of values from one label to the next at which labels do not touch.
+fn tick_step(name: &str, values: &[String], distance_px: f64) -> usize {
+    let width = |value: &String| sweep::shown(name, value).chars().count() as f64 * LETTER_PX;
+    let has_room = |step: &usize| {
+        let mut pairs = values.iter().zip(values.iter().skip(*step));
+        pairs.all(|it| width(it.0).midpoint(width(it.1)) < distance_px * *step as f64)
+    };
+    (1..values.len()).find(has_room).unwrap_or(values.len())
 }
 
 /// A pairwise sweep lacks most neighbours of the base, so it uses the most similar point.
