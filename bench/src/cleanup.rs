@@ -16,7 +16,9 @@ use std::{
 use millrace_net::client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 
-use crate::{payload::new_run, scenario::Workload, security, topic::TEMPORARY_TOPIC};
+use crate::{
+    payload::new_run, scenario::Workload, security, target::Target, topic::TEMPORARY_TOPIC,
+};
 
 /// The wait before each attempt. A client that outlives the run could create a topic again.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -98,8 +100,11 @@ impl Cleaner {
         self.undeleted.insert(shape(scenario, servers), prefix.to_owned());
     }
 
-    /// Replaces what is deleted if this process ends.
-    pub(crate) fn guard(&mut self, temporaries: &Temporaries) {
+    /// Replaces what is deleted if this process ends. Started nodes end with it.
+    pub(crate) fn guard(&mut self, target: &Target, temporaries: &Temporaries) {
+        if target.nodes().is_ok() {
+            return;
+        }
         self.has_work = !temporaries.is_empty();
         if let Some(pipe) = self.process.as_mut().and_then(|it| it.stdin.as_mut()) {
             let line = serde_json::to_string(temporaries).expect("it has only text") + "\n";

@@ -1,16 +1,28 @@
 //! The native driver batches as the real clients do, and all drivers report throttling.
 
+use std::time::{Duration, Instant};
+
 use millrace_bench::result::{RunFigures, TargetFigures};
+use millrace_net::client::{config::ProducerConfig, producer::DirectProducer};
 use millrace_tests::command::done;
 
-use crate::{bench_loads::load, bench_workloads::Bench, security_tools::words};
+use crate::{bench_workloads::Bench, security_tools::words};
 
 #[test]
 fn records_without_keys_fill_their_batches() {
-    let flags = "--rate=600 --linger-ms=1500 --partitions=48 --consumers=0 --arrivals=bursts \
-                 --burst-period-ms=1000 --max-in-flight=1";
-    let records = load(&Bench::start(), flags).records_per_batch;
-    assert!(records > Some(11.0), "15 fit: {records:?}");
+    let bench = Bench::start();
+    done(&bench.broker, &words("topics create --topic t --partitions 6"), "");
+    let mut producer = DirectProducer::connect(ProducerConfig::new(bench.broker.bootstrap()), "t")
+        .expect("it is up");
+    for _ in 0..600 {
+        assert_eq!(producer.offer(Instant::now(), None, &[0; 1_024], ()), Ok(true));
+    }
+    let mut batches = Vec::new();
+    while !producer.is_idle() {
+        let ended = producer.poll(Instant::now() + Duration::from_secs(1)).expect("a socket");
+        batches.extend(ended.map(|it| it.into_results().1.count()));
+    }
+    assert_eq!(batches, [15; 40]);
 }
 
 fn assert_throttled(bench: &Bench, flags: &str) {

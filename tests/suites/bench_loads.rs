@@ -8,7 +8,7 @@ use millrace_tests::command::{done, failed, run};
 use crate::bench_workloads::{Bench, assert_delivered};
 
 /// Runs a load of one second, and returns its only target.
-pub(crate) fn load(bench: &Bench, flags: &str) -> TargetFigures {
+fn load(bench: &Bench, flags: &str) -> TargetFigures {
     bench.run(&flags.split(' ').collect::<Vec<_>>());
     let mut result = RunFigures::read(bench.path("out").as_ref()).expect("a result");
     let target = result.targets.remove(0);

@@ -115,14 +115,6 @@ impl Measurement {
         self.cut_at.map_or(scenario.end(), |at| at.min(scenario.end()))
     }
 
-    /// Reads what the broker has stored of `job`.
-    fn read_back(&mut self, admin: &mut Admin, job: &Job, security: &ClientSecurity) {
-        if self.is_whole() {
-            self.batches = BatchSample::read(admin, job, security).unwrap_or_default();
-            self.committed = groups::committed(admin, job);
-        }
-    }
-
     /// Ends the load at its last known acknowledgement, which may be long before the loss was seen.
     fn after_loss(mut self, loss: String, scenario: &Workload) -> Self {
         let end = self.acks.last.max(scenario.warmup());
@@ -164,12 +156,7 @@ pub fn measure(
     let prefix = cleaner.prefix(scenario, &target.servers);
     let names = topic::names(&prefix, scenario.topics);
     let with_groups = |groups| Temporaries::new(scenario, &target.servers, &names, groups);
-    // Started nodes end with this process.
-    let mut guard = |it| {
-        if target.nodes().is_err() {
-            cleaner.guard(&it)
-        }
-    };
+    let mut guard = |it| cleaner.guard(target, &it);
     guard(with_groups(Vec::new()));
     let mut topics = Vec::new();
     let prepared = names.iter().try_for_each(|name| {
@@ -192,13 +179,8 @@ pub fn measure(
     // Started nodes are removed with their data after an error, and some may be down.
     let is_abandoned =
         !measured.as_ref().is_ok_and(|it| it.cut_at.is_none()) && target.nodes().is_ok();
-    // Asked once: a broker that the same signal has ended would be waited for.
-    let is_there = !is_abandoned && security::admin(&target.servers, &security).is_ok();
-    if is_there && let Ok(job) = &job {
-        if let Ok(load) = &mut measured {
-            load.read_back(&mut admin, job, &security);
-        }
-        groups::delete(&mut admin, job);
+    if !is_abandoned && let Ok(job) = &job {
+        conclude(&mut admin, job, &security, measured.as_mut().ok());
     }
     // A topic may exist although preparing it failed.
     let tried = &names[..names.len().min(topics.len() + 1)];
@@ -215,6 +197,24 @@ pub fn measure(
     }
     let topic = topics.into_iter().next().unwrap_or_default();
     Ok(Measurement { topic, broker, round_trip, deleted, deletion_error, ..measured? })
+}
+
+/// Adds what the broker has stored of `job` to its `load`, and deletes its groups.
+fn conclude(
+    admin: &mut Admin,
+    job: &Job,
+    security: &ClientSecurity,
+    load: Option<&mut Measurement>,
+) {
+    // Asked once: a broker that the same signal has ended would be waited for.
+    if security::admin(&job.servers, security).is_err() {
+        return;
+    }
+    if let Some(load) = load.filter(|it| it.is_whole()) {
+        load.batches = BatchSample::read(admin, job, security).unwrap_or_default();
+        load.committed = groups::committed(admin, job);
+    }
+    groups::delete(admin, job);
 }
 
 /// Names the topics that a failed load could not delete. Callers compare with [`interrupted`].
