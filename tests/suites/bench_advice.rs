@@ -162,6 +162,7 @@ fn held(
     limit_ms: u32,
     flags: &str,
 ) -> (Recommendation, Option<TargetFigures>) {
+    let load = format!("{load} --durability=written --consumers=0 --payload=random");
     let line = format!(
         "tune --quick --no-maximum --acks=all --compression-type=none --max-latency-ms={limit_ms} \
          {load} {flags}"
@@ -171,8 +172,7 @@ fn held(
         assert!(!best.confirmed && best.properties.contains("MISSES"), "{best:?}");
         return (best, None);
     }
-    let mut line =
-        format!("run {load} --driver={client} --duration=120 --preheat=0 --payload=json");
+    let mut line = format!("run {load} --driver={client} --duration=120 --preheat=0");
     if client == "librdkafka" && !best.properties.contains("enable.idempotence=true") {
         line += " --max-in-flight=1000000";
     }
@@ -220,10 +220,10 @@ fn a_broker_that_stalls_now_and_then_gets_no_promise() {
 fn a_rate_above_kafkas_quota_gets_no_promise() {
     let kafka = Kafka::start(kafka::Options::default()).expect("Kafka starts");
     let server = kafka.address();
-    let quota = "--client-defaults --add-config producer_byte_rate=800000";
+    let quota = "--client-defaults --add-config producer_byte_rate=80000";
     let line = format!("configs alter --bootstrap-server {server} {quota}");
     assert!(run(&line.split(' ').collect::<Vec<_>>(), "").status.success());
-    let load = format!("-b {server} --rate=1k --record-size=1000 --partitions=1");
+    let load = format!("-b {server} --rate=1k --record-size=90 --partitions=1");
     let (best, _) = held("java", &load, 3_000, "--batch-size=16k --linger-ms=20");
     assert!(best.miss_reason.is_some_and(|it| it.contains("throttled")));
 }
