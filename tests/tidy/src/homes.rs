@@ -50,6 +50,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "net/src/handler/shared/fan_out.rs",
             "net/src/broker/replay.rs",
             "engine/src/cluster/quorum/store.rs",
+            "engine/src/log/read/prefetch.rs",
             "engine/src/log/recovery/journal.rs",
             "engine/src/log/tests/retention.rs",
             "engine/src/shard/tiering/reconcile.rs",
@@ -179,6 +180,7 @@ const TOKIO: &[&str] = &[HTTP[0], HTTP[1], HTTP[2], HTTP[3], HTTP[4], "net/src/s
 
 /// Commands, and what is a flag of one wherever it is defined.
 const CLAP: &[&str] = &[
+    "bench/src/quantity.rs",
     "tools/src/",
     "bench/src/arrivals.rs",
     "bench/src/hosts/options.rs",
@@ -195,6 +197,7 @@ const DIFFERENTIAL: &str = "tests/programs/src/bin/differential/";
 
 /// Where lists are short nearly always, on the way of every request or in every log.
 const SMALLVEC: &[&str] = &[
+    "engine/src/log/read/prefetch.rs",
     "engine/src/io/buf/chain.rs",
     "engine/src/io/sys.rs",
     "engine/src/group/members/mod.rs",
