@@ -185,7 +185,9 @@ pub fn measure(
     // A topic may exist although preparing it failed.
     let tried = &names[..names.len().min(topics.len() + 1)];
     let deletion = (scenario.topic.is_empty() && !is_abandoned)
-        .then(|| Temporaries::new(scenario, &target.servers, tried, Vec::new()).delete());
+        .then(|| Temporaries::new(scenario, &target.servers, tried, Vec::new()).delete())
+        // A sink has no topics to delete.
+        .filter(|it| !it.as_ref().is_err_and(ClientError::is_unsupported_api));
     if !matches!(&deletion, Some(Err(error)) if error.is_retriable()) {
         guard(Temporaries::default());
     }
