@@ -110,7 +110,7 @@ fn equal_costs_are_a_tie_that_latency_decides() {
 fn the_present_settings_stay_if_others_gain_little() {
     let run = explored(50.0, Preference::Cpu, |_, it| (9e3, 100.0 - it.linger_ms as f64 / 2.0));
     assert!(best(&run).iter().all(Recommendation::is_present));
-    assert!(crate::report::render_summary(&run).contains("keep your settings batch.size=16384"));
+    assert!(crate::report::render_summary(&run).contains("keep your batching, batch.size=16384"));
 }
 
 #[test]

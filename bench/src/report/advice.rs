@@ -154,7 +154,7 @@ impl<'r> Winner<'_, 'r> {
         let worst = units::duration(latency_us(self.point).highest);
         let verb = match (best.fit, best.is_present(), &best.unconfirmed_reason) {
             (Fit::Misses, ..) => "no settings kept the limit. The closest are",
-            (_, true, _) => "keep your settings",
+            (_, true, _) => "keep your batching,",
             (_, false, Some(_)) => "try",
             (_, false, None) => "use",
         };
