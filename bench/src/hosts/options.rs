@@ -71,6 +71,9 @@ fn destination(text: &str) -> Result<Destination, String> {
             "expected [USER@]HOST or ssh://[USER@]HOST:PORT, and optionally =ADDRESS".into()
         );
     }
+    if address.is_some_and(|it| it.matches(':').count() == 1 || it.contains("]:")) {
+        return Err("the ADDRESS after = takes no port".into());
+    }
     let address = address.map(|it| it.trim_matches(['[', ']']).to_owned());
     Ok(Destination { name: name.to_owned(), address })
 }
