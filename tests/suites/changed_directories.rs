@@ -125,6 +125,8 @@ fn the_loss_of_a_further_directory_takes_only_its_partitions_offline() {
     let mut broker =
         started(Options { more_data_dirs: vec![second.clone()], ..Options::default() }, 4);
     fs::rename(&second, &away).expect("moved");
+    // The health check can miss the path before the node's periodic check does.
+    eventually("it is noticed", || broker.log().contains("was removed, moved").then_some(()));
     eventually("it is reported", || {
         (problems(&broker.bootstrap()).0 == ["log_dir_failed"]).then_some(())
     });
