@@ -120,12 +120,12 @@ start_millrace_cluster() {
 # Creates a certificate for 127.0.0.1, and client.properties in `work`. Sets `tls_settings`, with
 # which either broker uses TLS 1.3 and AES-256-GCM.
 make_certificates() {
-  local new=(openssl req -x509 -newkey rsa:2048 -nodes -days 1)
+  local certify=(openssl req -x509 -newkey rsa:2048 -nodes -days 1)
   local trust=(ssl.truststore.type=PEM "ssl.truststore.location=$work/ca.pem")
   (
     umask 077 && cd "$work" &&
-      "${new[@]}" -subj /CN=ca -keyout ca.key -out ca.pem &&
-      "${new[@]}" -subj /CN=broker -keyout broker.key -out broker.crt -CA ca.pem -CAkey ca.key \
+      "${certify[@]}" -subj /CN=ca -keyout ca.key -out ca.pem &&
+      "${certify[@]}" -subj /CN=broker -keyout broker.key -out broker.crt -CA ca.pem -CAkey ca.key \
         -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE &&
       cat broker.key broker.crt > broker.pem
   ) 2> "$work/probe" || fail "cannot create certificates: $(tail "$work/probe")"

@@ -197,24 +197,16 @@ mod tests {
             ..TargetFigures::default()
         };
         let mut ack = Distribution::new();
-        (1..=1_000).for_each(|ns| ack.record(std::time::Duration::from_nanos(ns)));
+        (0..1_000).for_each(|n| ack.record(std::time::Duration::from_micros(1 + n / 970)));
         let latencies = Latencies { ack: &ack, end_to_end: None, commit: None };
         let holds = |text| Limit::parse(text).expect(text).judge(&target, &latencies).holds;
         assert_eq!(
-            [
-                "p99=0.99us",
-                "p95=0.95us",
-                "rate=1MB/s",
-                "P99 < 2 ms",
-                "rate=1k",
-                "rate>999",
-                "lost=0"
-            ]
-            .map(holds),
+            ["p99=2us", "p95=1us", "rate=1MB/s", "P99 < 2 ms", "rate=1k", "rate>999", "lost=0"]
+                .map(holds),
             [true; 7]
         );
         let missed = [
-            "p99<0.99us",
+            "p99<2us",
             "p95=0.94us",
             "rate=1MiB/s",
             "rate>=1001",

@@ -424,11 +424,14 @@ impl Workload {
     /// # Errors
     /// With the line that says nothing known.
     pub fn parse(origin: &str, text: &str) -> Result<Self> {
+        // A whole table could not hold the largest seeds.
+        #[derive(Deserialize)]
+        struct Written {
+            rate: Option<toml::Value>,
+        }
         let mut scenario: Self = parse_toml(origin, text)?;
-        if let Some(toml::Value::String(rate)) =
-            parse_toml::<toml::Table>(origin, text)?.get("rate")
-        {
-            scenario.byte_rate = quantity::Rate::bytes_in(rate);
+        if let Some(toml::Value::String(rate)) = parse_toml::<Written>(origin, text)?.rate {
+            scenario.byte_rate = quantity::Rate::bytes_in(&rate);
         }
         scenario.settle_rate();
         Ok(scenario)

@@ -44,12 +44,13 @@ fn every_field_is_a_flag() {
     let flags: Vec<&str> = command.get_arguments().filter_map(clap::Arg::get_long).collect();
     let text = toml::to_string(&Workload::default()).expect("it is TOML");
     for field in text.lines().filter_map(|line| line.split(" = ").next()) {
+        let field = if field == "byte_rate" { "rate" } else { field };
         let flag = field.trim_end_matches("_bytes").replace('_', "-");
         let found = flags.contains(&&*flag) || flags.contains(&flag.trim_end_matches("-s"));
         assert!(found || ["name", "description"].contains(&field), "{field}");
     }
-    // --backlog has no field of its own, and only sets others.
-    assert_eq!(flags.iter().filter(|it| **it != "backlog").count() + 2, text.lines().count());
+    // --backlog has no field of its own, and only sets others. --rate has two.
+    assert_eq!(flags.iter().filter(|it| **it != "backlog").count() + 3, text.lines().count());
 }
 
 #[test]
