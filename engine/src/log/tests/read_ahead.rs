@@ -191,7 +191,8 @@ fn a_failed_read_ahead_is_the_readers_to_meet() {
     let world = roomy(64 << 20);
     let log = on_disk(&world, 300, &Settings::default());
     let (first, _) = fetch(&world, &log, Offset(0), FETCH_BYTES);
-    let (second, _) = fetch(&world, &log, next_offset(&first), FETCH_BYTES);
+    // A short read does not yield, so nothing is read ahead before the disk fails.
+    let (second, _) = fetch(&world, &log, next_offset(&first), READ_CHUNK_BYTES / 2);
     world.sim.disk().fail_until_healed(FaultPoint::Read, libc::EIO);
     world.sim.settle();
     world.sim.disk().heal();
