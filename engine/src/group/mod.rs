@@ -6,7 +6,7 @@
 //! them. Failure behaviour: an action whose records were not written has happened all the same in
 //! here, so the coordinator is thrown away then and made anew from the log.
 //!
-//! Each file or folder imports only from those before it in the table of `ARCHITECTURE.md`.
+//! Each file or folder imports only from those before it in `tests/tidy/src/group_parts.rs`.
 
 mod actions;
 pub mod assignor;
