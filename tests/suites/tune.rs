@@ -302,6 +302,22 @@ fn check_finds_the_disks_under_the_data_and_changes_nothing() {
 }
 
 #[test]
+fn check_compares_socket_buffers_with_the_limit_that_applies() {
+    let tree = Tree::empty();
+    tree.put("proc/sys/net/ipv4/tcp_wmem", "4096\t16384\t4194304");
+    tree.put("proc/sys/net/ipv4/tcp_rmem", "4096\t131072\t33554432");
+    tree.put("proc/sys/net/core/wmem_max", "212992");
+    for (bytes, line) in
+        [(102_400, "note -: 4194304"), (200_000, "ok -: 212992"), (1 << 20, "warning -: 212992")]
+    {
+        tree.put("server.properties", &format!("log.dirs=/data\nsocket.send.buffer.bytes={bytes}"));
+        let findings = tree.check();
+        assert_eq!(findings.lines("send-buffer"), [line]);
+        assert_eq!(findings.lines("receive-buffer"), ["ok -: 33554432"]);
+    }
+}
+
+#[test]
 fn what_does_not_exist_is_reported_and_is_no_error() {
     let tree = Tree::empty();
     let before = tree.snapshot();

@@ -289,6 +289,12 @@ impl BrokerConfig {
         &self.connections
     }
 
+    /// The sizes of socket buffers that were chosen at startup.
+    #[must_use]
+    pub fn socket_buffers(&self) -> super::SocketBuffers {
+        super::socket_buffers::read(&Reader(&self.given.settings))
+    }
+
     /// `telemetry.max.bytes`.
     #[must_use]
     pub fn telemetry_max_bytes(&self) -> usize {

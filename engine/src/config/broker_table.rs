@@ -376,6 +376,10 @@ const KAFKA: &[Definition] = &[
         "With `org.apache.kafka.common.replica.RackAwareReplicaSelector`, a consumer that sets \
          `client.rack` fetches from an in-sync replica in that rack. With any other class, \
          consumers fetch from the leader."),
+    row("replica.socket.receive.buffer.bytes",
+        Rule::Integer(Int, INT_MIN, INT_MAX), Some("65536"),
+        "The receive buffer of a follower's connections, up to `net.core.rmem_max`. \
+         With the default value or -1, the size is automatic."),
     row("sasl.enabled.mechanisms", Rule::List, Some("GSSAPI"),
         "The mechanisms of a SASL listener: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512` or \
          `OAUTHBEARER`. Kafka's default, Kerberos, stops the startup."),
@@ -417,8 +421,16 @@ const KAFKA: &[Definition] = &[
     row("socket.listen.backlog.size", Rule::Integer(Int, 1, INT_MAX), Some("4096"),
         "The listen backlog, which the kernel caps at `net.core.somaxconn`. Kafka's default of 50 \
          makes a burst of new connections wait a second for a retry."),
+    row("socket.receive.buffer.bytes",
+        Rule::Integer(Int, INT_MIN, INT_MAX), Some("102400"),
+        "The receive buffer of busy client connections, up to `net.core.rmem_max`. \
+         With the default value or -1, the size is automatic."),
     row("socket.request.max.bytes", Rule::Integer(Int, 1, INT_MAX), Some("104857600"),
         "The maximum size of a request. The broker closes a connection that sends a larger one."),
+    row("socket.send.buffer.bytes",
+        Rule::Integer(Int, INT_MIN, INT_MAX), Some("102400"),
+        "The send buffer of connections from clients and nodes, up to `net.core.wmem_max`. \
+         With the default value or -1, the size is automatic."),
     row("ssl.cipher.suites", Rule::List, Some(""),
         "The allowed cipher suites, by Java's names. By default all supported ones are."),
     row("ssl.client.auth", Rule::OneOf(&["required", "requested", "none"]), Some("none"),

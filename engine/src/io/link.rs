@@ -4,7 +4,7 @@ use std::{future::Future, io, pin::Pin, rc::Rc, time::Duration};
 
 use super::{
     buf::{Chain, Slice},
-    net::{Handshake, Incoming},
+    net::{Handshake, Incoming, Stream},
 };
 
 /// A boxed future that stays on its thread.
@@ -31,6 +31,14 @@ pub trait Link {
     /// Its kernel does so even while the process is stalled.
     fn host_silence(&self) -> Option<Duration> {
         None
+    }
+    /// The TCP connection, if the link has one.
+    fn socket(&self) -> Option<&Stream> {
+        None
+    }
+    /// The shortest recent round trip, or zero if it is unknown.
+    fn round_trip(&self) -> Duration {
+        self.socket().map_or(Duration::ZERO, Stream::round_trip)
     }
     /// The node ID that the other side has authenticated as, unless the link is plaintext.
     fn node(&self) -> Option<i32> {

@@ -266,10 +266,20 @@ pub(super) fn keep_alive(socket: BorrowedFd<'_>) -> io::Result<()> {
 
 /// Sets an integer option of the level `SOL_SOCKET`.
 pub(super) fn set_socket_option(socket: BorrowedFd<'_>, name: i32, value: i32) -> io::Result<()> {
+    set_option_at(socket, libc::SOL_SOCKET, name, value)
+}
+
+/// Sets an integer option of the protocol `level`.
+pub(super) fn set_option_at(
+    socket: BorrowedFd<'_>,
+    level: i32,
+    name: i32,
+    value: i32,
+) -> io::Result<()> {
     let length = libc::socklen_t::try_from(size_of_val(&value)).expect("a few bytes");
     let (fd, source) = (socket.as_raw_fd(), (&raw const value).cast());
     // SAFETY: `value` is as long as `length` says, and read before the call returns.
-    check(unsafe { libc::setsockopt(fd, libc::SOL_SOCKET, name, source, length) }).map(drop)
+    check(unsafe { libc::setsockopt(fd, level, name, source, length) }).map(drop)
 }
 
 /// The first `N` words of an option. Those that the kernel lacks are zero.

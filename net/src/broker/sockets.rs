@@ -8,7 +8,10 @@ use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use millrace_engine::{
     config::BrokerConfig,
     error::{Error, Kind, Result},
-    io::{net::Listener, probe},
+    io::{
+        net::{BufferKind, Listener},
+        probe,
+    },
     meta::Endpoint,
     types::NodeId,
 };
@@ -26,14 +29,43 @@ pub(super) fn bind(config: &BrokerConfig, shards: usize) -> Result<Vec<Vec<Liste
         // Before a new data directory takes the id for good.
         Nodes::check_id(host, count)?;
     }
+    report_capped_buffers(config);
     (0..count).map(|node| bind_node(config, node)).collect()
 }
 
+fn report_capped_buffers(config: &BrokerConfig) {
+    let sizes = config.socket_buffers();
+    for (name, kind, wanted) in [
+        ("socket.send.buffer.bytes", BufferKind::Send, sizes.send_bytes),
+        ("socket.receive.buffer.bytes", BufferKind::Receive, sizes.receive_bytes),
+        ("replica.socket.receive.buffer.bytes", BufferKind::Receive, sizes.replica_receive_bytes),
+    ] {
+        let Some(wanted) = wanted else { continue };
+        let size = match kind.for_setting(wanted) {
+            Some(bytes) if bytes == wanted => continue,
+            Some(bytes) => format!("{bytes} bytes"),
+            None => "automatic".to_owned(),
+        };
+        let cap = kind.cap_name();
+        millrace_engine::notice!(
+            "millrace: {name}={wanted} exceeds {cap}, so the size is {size}; raise that sysctl"
+        );
+    }
+}
+
+fn listen(config: &BrokerConfig, host: &str, port: u16) -> Result<Listener> {
+    let listener = bind_one(host, port, config.socket_listen_backlog_size)?;
+    let wanted = config.socket_buffers().send_bytes;
+    if let Some(bytes) = wanted.and_then(|bytes| BufferKind::Send.for_setting(bytes)) {
+        listener.set_send_buffer(bytes);
+    }
+    Ok(listener)
+}
+
 fn bind_node(config: &BrokerConfig, node: u16) -> Result<Vec<Listener>> {
-    let backlog = config.socket_listen_backlog_size;
     let listeners = config.listeners.iter().map(|listener| {
         let port = port_of(listener.port, node)?;
-        bind_one(&listener.host, port, backlog).map_err(|error| placed(error, node))
+        listen(config, &listener.host, port).map_err(|error| placed(error, node))
     });
     listeners.collect()
 }
@@ -65,7 +97,7 @@ pub(super) fn endpoints(
 
 /// Listens for the other nodes of a cluster.
 pub(super) fn bind_peers(config: &BrokerConfig, (host, port): &(String, u16)) -> Result<Listener> {
-    bind_one(host, *port, config.socket_listen_backlog_size)
+    listen(config, host, *port)
 }
 
 /// What clients are told; a listener on port 0 advertises the port that the system chose.

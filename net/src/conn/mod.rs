@@ -218,15 +218,16 @@ impl Connections {
                 memory_scale.apply(limits::UNAUTHENTICATED_BYTES_PER_SHARD),
                 Duration::from_millis(broker.config.security.authentication_timeout_ms),
             ),
+            socket_growth: SocketGrowth::new(
+                memory_scale.apply(limits::SOCKET_GROWTH_BYTES_PER_SHARD),
+                &broker.config,
+            ),
             broker,
             memory_scale,
             list: RefCell::default(),
             last: Cell::new(0),
             begun_bytes: Cell::new(0),
             budget: RequestBudget::new(memory_scale),
-            socket_growth: SocketGrowth::new(
-                memory_scale.apply(limits::SOCKET_GROWTH_BYTES_PER_SHARD),
-            ),
             queued_bytes: Cell::new(0),
             queue_turn: Semaphore::new(1),
             queue_moved_ns: Cell::new(0),
@@ -272,12 +273,15 @@ impl Shared {
         let now_ns = broker.shard.env().monotonic_ns();
         let number = connections.next_number();
         broker.recorder.connected(arrival.listener);
+        let peer = broker.new_peer(arrival.listener, arrival.accepted.peer());
+        let stream = Stream::attach(arrival.accepted);
+        let socket_buffer = SocketBuffer::new(connections.socket_growth.clone(), &stream);
         let shared = Rc::new(Self {
             number,
-            peer: broker.new_peer(arrival.listener, arrival.accepted.peer()),
+            peer,
             broker,
             connections: connections.clone(),
-            stream: Stream::attach(arrival.accepted),
+            stream,
             tls: OnceCell::new(),
             ticket: RefCell::default(),
             queue: RefCell::default(),
@@ -294,7 +298,7 @@ impl Shared {
             starting_bytes: Cell::new(0),
             reservation: RefCell::default(),
             request_rate: RequestRate::default(),
-            socket_buffer: SocketBuffer::new(connections.socket_growth.clone()),
+            socket_buffer,
             probe: Probe::default(),
             queued: MemoryUse::default(),
             taking_bytes: Cell::new(0),

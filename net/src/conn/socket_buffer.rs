@@ -2,10 +2,16 @@
 //!
 //! The kernel grows the buffer of a fast connection to many MiB. If the broker then stops reading,
 //! that memory fills and counts against its cgroup, and the requests in it outlast their timeouts.
+//!
+//! `socket.receive.buffer.bytes` obeys the same bound: a connection starts small, and gets that
+//! size once it is busy.
 
 use std::{cell::Cell, rc::Rc};
 
-use millrace_engine::io::net::Stream;
+use millrace_engine::{
+    config::BrokerConfig,
+    io::net::{BufferKind, Stream},
+};
 
 use crate::limits::{SOCKET_BUFFER_BYTES_MIN, SOCKET_CHECK_BYTES, SOCKET_QUOTA_DIVISOR};
 
@@ -13,11 +19,15 @@ use crate::limits::{SOCKET_BUFFER_BYTES_MIN, SOCKET_CHECK_BYTES, SOCKET_QUOTA_DI
 pub(super) struct SocketGrowth {
     sum_bytes: Cell<usize>,
     bound_bytes: usize,
+    /// `socket.receive.buffer.bytes`, as far as the kernel allows it.
+    chosen_bytes: Option<usize>,
 }
 
 impl SocketGrowth {
-    pub(super) fn new(bound_bytes: usize) -> Rc<Self> {
-        Rc::new(Self { sum_bytes: Cell::new(0), bound_bytes })
+    pub(super) fn new(bound_bytes: usize, config: &BrokerConfig) -> Rc<Self> {
+        let wanted = config.socket_buffers().receive_bytes;
+        let chosen_bytes = wanted.and_then(|bytes| BufferKind::Receive.for_setting(bytes));
+        Rc::new(Self { sum_bytes: Cell::new(0), bound_bytes, chosen_bytes })
     }
 }
 
@@ -32,7 +42,10 @@ pub(super) struct SocketBuffer {
 }
 
 impl SocketBuffer {
-    pub(super) fn new(shard: Rc<SocketGrowth>) -> Self {
+    pub(super) fn new(shard: Rc<SocketGrowth>, stream: &Stream) -> Self {
+        if let Some(bytes) = shard.chosen_bytes {
+            stream.set_buffer(BufferKind::Receive, bytes.min(SOCKET_BUFFER_BYTES_MIN / 2));
+        }
         let (grown_bytes, unchecked_bytes, is_fixed) = Default::default();
         Self { shard, grown_bytes, enough_bytes: Cell::new(usize::MAX), unchecked_bytes, is_fixed }
     }
@@ -66,6 +79,9 @@ impl SocketBuffer {
 
     fn check(&self, stream: &Stream) {
         self.unchecked_bytes.set(0);
+        if let Some(bytes) = self.shard.chosen_bytes {
+            return self.grow_towards(stream, bytes);
+        }
         let bytes = stream.receive_buffer_bytes().max(SOCKET_BUFFER_BYTES_MIN);
         self.set_grown(bytes - SOCKET_BUFFER_BYTES_MIN);
         // One step of growth can double the buffer.
@@ -74,6 +90,18 @@ impl SocketBuffer {
             (false, true) => stream.fix_receive_buffer(SOCKET_BUFFER_BYTES_MIN),
             (true, false) => stream.let_receive_buffer_grow(),
             _ => {}
+        }
+    }
+
+    fn grow_towards(&self, stream: &Stream, chosen_bytes: usize) {
+        self.is_fixed.set(true);
+        let current = SOCKET_BUFFER_BYTES_MIN + self.grown_bytes.get();
+        let spare = self.shard.bound_bytes.saturating_sub(self.shard.sum_bytes.get());
+        // The kernel doubles a size that is set.
+        let bytes = (2 * chosen_bytes).min(current + spare).min(self.enough_bytes.get());
+        if bytes > current {
+            stream.set_buffer(BufferKind::Receive, bytes / 2);
+            self.set_grown(bytes - SOCKET_BUFFER_BYTES_MIN);
         }
     }
 

@@ -53,6 +53,10 @@ impl Link for SecureLink {
         }
     }
 
+    fn socket(&self) -> Option<&Stream> {
+        Some(&self.stream)
+    }
+
     fn host_silence(&self) -> Option<std::time::Duration> {
         self.stream.host_silence()
     }

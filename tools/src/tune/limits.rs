@@ -25,3 +25,6 @@ pub const IDLE_EXIT_US_MAX: u64 = 20;
 
 /// The most queues of one network card that one free core is given.
 pub const QUEUES_PER_CORE_MAX: usize = 8;
+
+/// The socket buffer that a distant client or replica should get: over 250 MB/s at 30 ms.
+pub const SOCKET_BUFFER_BYTES_RECOMMENDED: usize = 16 << 20;

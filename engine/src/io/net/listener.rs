@@ -85,6 +85,11 @@ impl Listener {
         Ok(Self { socket: Arc::new(socket.into()), local, waiting: Arc::default() })
     }
 
+    /// Gives the send buffers of future connections a fixed size.
+    pub fn set_send_buffer(&self, bytes: usize) {
+        super::BufferKind::Send.set(self.socket.as_fd(), bytes);
+    }
+
     /// The address listened on, with the port the kernel chose if 0 was asked for.
     #[must_use]
     pub fn local_address(&self) -> SocketAddr {

@@ -5,6 +5,7 @@
 //! other connection.
 
 mod blocking;
+mod buffers;
 mod disconnect;
 mod listener;
 mod peer;
@@ -16,6 +17,7 @@ mod tcp;
 pub(super) use self::listener::Acceptors;
 pub use self::{
     blocking::{receive_exact, receive_into},
+    buffers::BufferKind,
     disconnect::disconnect_clients,
     listener::{Accepted, Listener, remedy},
     peer::{Handshake, Incoming, TcpNetwork},

@@ -213,6 +213,10 @@ impl Link for Stream {
         self.shutdown();
     }
 
+    fn socket(&self) -> Option<&Stream> {
+        Some(self)
+    }
+
     fn host_silence(&self) -> Option<std::time::Duration> {
         self.time_since_ack()
     }

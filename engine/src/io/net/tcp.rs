@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Stream;
+use super::{BufferKind, Stream};
 use crate::io::sys;
 
 /// `SO_BUF_LOCK` of `asm-generic/socket.h`, since Linux 5.14, and its flag `SOCK_RCVBUF_LOCK`.
@@ -39,14 +39,25 @@ impl Stream {
         let (name, value) = match self.receive_buffer_bytes() < least_bytes {
             // The kernel doubles the value.
             true => (libc::SO_RCVBUF, i32::try_from(least_bytes / 2).unwrap_or(i32::MAX)),
-            false => (BUFFER_LOCK, RECEIVE_LOCK),
+            false => (BUFFER_LOCK, self.buffer_locks() | RECEIVE_LOCK),
         };
         let _unsupported = sys::set_socket_option(self.descriptor(), name, value);
     }
 
     /// Undoes [`Stream::fix_receive_buffer`], since Linux 5.14.
     pub fn let_receive_buffer_grow(&self) {
-        let _unsupported = sys::set_socket_option(self.descriptor(), BUFFER_LOCK, 0);
+        let locks = self.buffer_locks() & !RECEIVE_LOCK;
+        let _unsupported = sys::set_socket_option(self.descriptor(), BUFFER_LOCK, locks);
+    }
+
+    fn buffer_locks(&self) -> i32 {
+        let option = sys::socket_option(self.descriptor(), libc::SOL_SOCKET, BUFFER_LOCK);
+        option.map_or(0, |[locks]| locks.cast_signed())
+    }
+
+    /// Gives a buffer a fixed size, which the kernel doubles for its own overhead.
+    pub fn set_buffer(&self, kind: BufferKind, bytes: usize) {
+        kind.set(self.descriptor(), bytes);
     }
 
     /// The shortest recent round trip. Unlike the average, it has no delayed acknowledgements.

@@ -8,6 +8,7 @@ mod idle;
 mod interrupts;
 mod memory;
 mod process;
+mod socket_buffers;
 
 use std::path::{self, Path, PathBuf};
 
@@ -40,6 +41,7 @@ pub fn run(host: &Host, config: &BrokerConfig, depth: Depth) -> Vec<Finding> {
         vec![tuned(host), cpu::governor(host), idle::check(host, config), cpu::clock_source(host)];
     findings.extend(memory::check(host));
     findings.extend(process::limits(host, config));
+    findings.extend(socket_buffers::check(host, config));
     if depth == Depth::Probe {
         findings.push(process::io_uring(host));
     }
