@@ -176,8 +176,33 @@ pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long Metadata and FindCoordinator responses wait for the election after a broker's death.
 pub const METADATA_HOLD: Duration = Duration::from_millis(750);
 
-/// The record bytes that a leader may send on one link before the follower has appended them.
+/// The record bytes that a leader may send on one link before the follower has appended them,
+/// unless the follower grants more.
 pub const REPLICATION_WINDOW_BYTES: usize = 4 << 20;
+
+/// The window that a follower wants for each microsecond of a link's round trip: 2 GB/s.
+pub(crate) const REPLICATION_WINDOW_BYTES_PER_US: usize = 2_000;
+
+/// The largest window.
+pub(crate) const REPLICATION_WINDOW_BYTES_MAX: usize = 256 << 20;
+
+/// The grants of a follower's shard add up to at most one part in this many of its buffer budget.
+pub(crate) const REPLICATION_GRANT_SHARE: usize = 4;
+
+/// A replica that lacks at most this many bytes does not queue behind those that lack more.
+pub(crate) const SMALL_BACKLOG_BYTES: usize = 4 << 20;
+
+/// The partitions that one lane of a link reads from disk at a time.
+pub(crate) const LANE_READS_MAX: usize = 4;
+
+/// The catch-up rate limit that allows one such read. A low limit is not exceeded in bursts.
+pub(crate) const LANE_READ_BYTES_PER_SECOND: u64 = 8 << 20;
+
+/// The time over which a replica's backlog counts as growing or shrinking.
+pub(crate) const BACKLOG_TREND_NS: u64 = 1_000_000_000;
+
+/// A replica whose backlog grows may have this many times more bytes waiting for its disk.
+pub(crate) const GROWING_BACKLOG_FACTOR: usize = 8;
 
 /// The record bytes that a leader reads from one partition at a time.
 pub const REPLICATION_READ_BYTES: usize = 512 << 10;

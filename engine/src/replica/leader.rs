@@ -148,11 +148,6 @@ impl Leader {
         self.followers.iter().any(|follower| follower.node == node)
     }
 
-    /// Whether `node` is an in-sync follower.
-    pub(crate) fn is_in_isr(&self, node: NodeId) -> bool {
-        self.followers.iter().any(|follower| follower.node == node && follower.is_in_isr)
-    }
-
     /// Whether the high watermark waits for `node`.
     pub(crate) fn waits_for(&self, node: NodeId) -> bool {
         self.followers.iter().any(|follower| follower.node == node && self.awaits(follower))

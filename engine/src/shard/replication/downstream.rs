@@ -1,9 +1,13 @@
 //! A leader shard's side of one replication link.
 //!
 //! One task sends all that the feeds of the link have, in one frame per round. Reads from disk run
-//! beside it, one at a time and throttled, so a follower that catches up does not delay the tail.
-//! The follower's credit bounds what is in flight. A subscription that this shard cannot serve yet
-//! waits, because the follower may have heard of an election first.
+//! beside it. The follower's credit bounds what is in flight. A subscription that this shard cannot
+//! serve yet waits, because the follower may have heard of an election first.
+//!
+//! Feeds wait in one lane for each urgency, so a large backlog delays neither commits nor a small
+//! backlog. A lane of backlogs sends half a window, and more only after the follower has *stored*
+//! that. Little therefore queues at the follower's disk. Credit still returns at the append,
+//! because commits need it too.
 
 use std::{
     cell::{Cell, RefCell},
@@ -14,9 +18,10 @@ use std::{
 
 use super::{
     calls::{Incoming, Response},
-    feed::Feed,
+    feed::{Feed, Urgency},
     hosted,
     missing_start::lacked_by_both,
+    window::Charge,
 };
 use crate::{
     error::Kind,
@@ -24,13 +29,15 @@ use crate::{
         Env,
         buf::{Chain, Slice},
         link::Link,
+        net::BufferKind,
         race,
     },
     limits::{
-        PARTITIONS_MAX, PEER_IDLE_MS, REPLICATION_READ_BYTES, REPLICATION_WINDOW_BYTES,
+        LANE_READ_BYTES_PER_SECOND, LANE_READS_MAX, PARTITIONS_MAX, PEER_IDLE_MS,
+        REPLICATION_READ_BYTES, REPLICATION_WINDOW_BYTES, REPLICATION_WINDOW_BYTES_MAX,
         TRANSACTION_REQUESTS_PER_LINK,
     },
-    log::{ColdRead, Event},
+    log::ColdRead,
     peer::{
         frame::{self, FrameError, FrameReader},
         replication::{IN_SYNC_SINCE_LEVEL, RESPONSE_LEVEL, Subscribe, ToFollower, ToLeader},
@@ -46,14 +53,40 @@ use crate::{
     types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition},
 };
 
+/// The feeds of one urgency.
+struct Lane<E: Env> {
+    turns: RefCell<VecDeque<Rc<Feed<E>>>>,
+    cold: RefCell<VecDeque<(Rc<Feed<E>>, ColdRead)>>,
+    /// Reads that are in progress, or in the pause that the rate limit puts after them.
+    reads: Cell<usize>,
+    /// Bytes that are being read, and those of backlogs that the follower has not stored.
+    pending_bytes: Rc<Cell<usize>>,
+}
+
+impl<E: Env> Lane<E> {
+    fn new() -> Self {
+        let (turns, cold, reads, pending_bytes) = Default::default();
+        Self { turns, cold, reads, pending_bytes }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.turns.borrow().is_empty() && self.cold.borrow().is_empty()
+    }
+}
+
 /// See the module.
 pub(super) struct Downstream<E: Env> {
     shard: Shard<E>,
     link: Rc<dyn Link>,
     feeds: RefCell<BTreeMap<u64, Rc<Feed<E>>>>,
     waiting: RefCell<BTreeMap<u64, Subscribe>>,
+    /// Feeds that want a turn and are in no lane yet.
     ready: RefCell<VecDeque<Rc<Feed<E>>>>,
-    cold: RefCell<VecDeque<(Rc<Feed<E>>, ColdRead)>>,
+    lanes: [Lane<E>; 3],
+    /// The size of the last read from disk, which is the estimate for the next one.
+    read_bytes: Cell<usize>,
+    /// The limit of `in_flight`.
+    window: Cell<usize>,
     /// The header and the payload of the next frame.
     frame: RefCell<(Vec<ToFollower>, Chain)>,
     /// Payload bytes for which the follower has not returned credit.
@@ -64,7 +97,6 @@ pub(super) struct Downstream<E: Env> {
     calls: Cell<usize>,
     silent_ms: Cell<u64>,
     has_work: Signal,
-    cold_changed: Event,
 }
 
 impl<E: Env> Downstream<E> {
@@ -75,23 +107,22 @@ impl<E: Env> Downstream<E> {
             feeds: RefCell::default(),
             waiting: RefCell::default(),
             ready: RefCell::default(),
-            cold: RefCell::default(),
+            lanes: std::array::from_fn(|_| Lane::new()),
+            read_bytes: Cell::new(REPLICATION_WINDOW_BYTES),
+            window: Cell::new(REPLICATION_WINDOW_BYTES),
             frame: RefCell::default(),
             in_flight: Cell::new(0),
             owes_frame: Cell::new(false),
             calls: Cell::new(0),
             silent_ms: Cell::new(0),
             has_work: Signal::default(),
-            cold_changed: Event::default(),
         })
     }
 
     /// Serves the link until it ends.
     pub(super) async fn run(self: &Rc<Self>) {
-        let sending =
-            async { race(self.send(), Box::pin(self.read_disk())).await.unwrap_or_default() };
         if let Some(error) =
-            race(self.receive(), sending).await.filter(|it| *it != FrameError::Closed)
+            race(self.receive(), self.send()).await.filter(|it| *it != FrameError::Closed)
         {
             crate::notice!("millrace: closing a follower's link: {error}");
         }
@@ -105,6 +136,25 @@ impl<E: Env> Downstream<E> {
             self.link.close();
         }
         self.admit_waiting();
+        // The high watermark may have begun to wait for a feed with a backlog.
+        for urgency in [Urgency::SmallBacklog, Urgency::LargeBacklog] {
+            self.lane(urgency).turns.take().into_iter().for_each(|feed| self.queue(feed));
+        }
+    }
+
+    fn lane(&self, urgency: Urgency) -> &Lane<E> {
+        &self.lanes[urgency as usize]
+    }
+
+    pub(super) fn pending_bytes(&self, urgency: Urgency) -> &Rc<Cell<usize>> {
+        &self.lane(urgency).pending_bytes
+    }
+
+    /// Has the waiting feeds checked again, after something that limits them has changed.
+    fn resume(&self) {
+        if !self.lanes.iter().all(Lane::is_empty) {
+            self.has_work.fire();
+        }
     }
 
     /// Closes its link, unless that is `link`.
@@ -121,6 +171,7 @@ impl<E: Env> Downstream<E> {
 
     pub(super) fn forget(&self, session: u64) {
         self.feeds.borrow_mut().remove(&session);
+        self.resume();
     }
 
     /// Adds a message to the next frame.
@@ -147,6 +198,7 @@ impl<E: Env> Downstream<E> {
             if !messages.into_iter().all(|message| self.take(message, &mut payload)) {
                 return FrameError::Corrupt;
             }
+            self.resume();
         }
     }
 
@@ -177,15 +229,25 @@ impl<E: Env> Downstream<E> {
             ToLeader::Call { call, bytes } => {
                 return self.serve_call(call, bytes as usize, payload);
             }
-            ToLeader::Credit { bytes } => {
-                if self.in_flight.get() >= REPLICATION_WINDOW_BYTES / 2 {
-                    self.has_work.fire();
-                    self.cold_changed.notify();
-                }
-                self.in_flight.set(self.in_flight.get().saturating_sub(bytes as usize));
-            }
+            ToLeader::Credit { bytes } => self.take_credit(bytes as usize),
         }
         true
+    }
+
+    /// Credit beyond what is in flight enlarges the window.
+    fn take_credit(&self, bytes: usize) {
+        let returned = bytes.min(self.in_flight.get());
+        self.in_flight.update(|in_flight| in_flight - returned);
+        let window = (self.window.get() + bytes - returned).min(REPLICATION_WINDOW_BYTES_MAX);
+        // The follower grants once. The listener has applied an explicit buffer size already.
+        if self.window.replace(window) == REPLICATION_WINDOW_BYTES
+            && window > REPLICATION_WINDOW_BYTES
+            && self.shard.image().config().socket_buffers().send_bytes.is_none()
+            && let Some(socket) = self.link.socket()
+            && let Some(bytes) = BufferKind::Send.for_window(window)
+        {
+            socket.set_buffer(BufferKind::Send, bytes);
+        }
     }
 
     /// Serves the request in the first `bytes` of `payload`, and takes them off. Returns `false` if
@@ -328,20 +390,25 @@ impl<E: Env> Downstream<E> {
         true
     }
 
-    async fn send(&self) {
+    async fn send(self: &Rc<Self>) {
+        let mut order = [Urgency::Awaited, Urgency::SmallBacklog, Urgency::LargeBacklog];
         loop {
             self.has_work.wait().await;
-            while self.in_flight.get() < REPLICATION_WINDOW_BYTES
-                && self.frame.borrow().1.len() < REPLICATION_READ_BYTES
-            {
-                let Some(feed) = self.ready.borrow_mut().pop_front() else { break };
-                if let Some(read) = feed.take_turn() {
-                    self.cold.borrow_mut().push_back((feed, read));
-                    self.cold_changed.notify();
+            for feed in self.ready.borrow_mut().drain(..) {
+                if let Some(urgency) = feed.classify(self.shard.env()) {
+                    self.lane(urgency).turns.borrow_mut().push_back(feed);
                 }
             }
-            if self.ready.borrow().is_empty() || self.in_flight.get() >= REPLICATION_WINDOW_BYTES {
+            // If credit is scarce, each lane gets it first in turn.
+            if self.in_flight.get() < self.window.get() {
+                order.into_iter().for_each(|urgency| self.serve_lane(urgency));
+                order.rotate_left(1);
+            }
+            if self.ready.borrow().is_empty() {
                 self.has_work.rearm();
+            }
+            if self.frame.borrow().1.len() >= REPLICATION_READ_BYTES {
+                self.resume();
             }
             let (messages, payload) = self.frame.take();
             let is_due = self.owes_frame.take() || !messages.is_empty();
@@ -351,31 +418,81 @@ impl<E: Env> Downstream<E> {
         }
     }
 
-    /// Reads for followers that are behind the tail. It leaves half of the credit to the others.
-    async fn read_disk(&self) {
-        loop {
-            let has_credit = || self.in_flight.get() < REPLICATION_WINDOW_BYTES / 2;
-            let next = || has_credit().then(|| self.cold.borrow_mut().pop_front())?;
-            let (feed, read) = self.cold_changed.wait_for(next).await;
-            let Some(partition) = feed.partition() else { continue };
-            let batches = partition.log().read_cold(read).await.unwrap_or_else(|error| {
-                if error.kind() == Kind::Corrupt {
-                    self.shard.replicator().faults.report_damage(&partition, &error);
-                }
-                Chain::new()
-            });
-            feed.deliver(&batches);
-            // The limit must not keep a follower behind producers that are faster.
-            let is_gaining = feed.is_gaining(partition.log().offsets().log_end());
-            if is_gaining && partition.ask_leader(|it| it.is_in_isr(feed.follower())) == Some(false)
-            {
-                let rate = self.shard.image().config().cluster.catch_up_bytes_per_second;
-                let (env, rates) = (self.shard.env(), self.shard.inner.context.rates());
-                let now_ns = env.monotonic_ns();
-                let turn_ns =
-                    rates.catch_up(feed.follower()).reserve(batches.len(), rate as f64, now_ns);
-                env.sleep(Duration::from_nanos(turn_ns.end - now_ns)).await;
+    /// Adds a lane's part to the next frame, and starts its reads. No read starts while the link is
+    /// blocked, so a large window takes no more of this shard's buffers than a small one.
+    fn serve_lane(self: &Rc<Self>, urgency: Urgency) {
+        let (lane, window) = (self.lane(urgency), self.window.get());
+        let limit = window.min(self.in_flight.get() + REPLICATION_READ_BYTES);
+        while self.in_flight.get() < limit
+            && (urgency == Urgency::Awaited || lane.pending_bytes.get() < window / 2)
+        {
+            if !lane.cold.borrow().is_empty() && self.may_read(urgency) {
+                self.start_read(urgency);
+                continue;
+            }
+            let Some(feed) = lane.turns.borrow_mut().pop_front() else { break };
+            if let Some(read) = feed.take_turn() {
+                lane.cold.borrow_mut().push_back((feed, read));
             }
         }
+    }
+
+    fn catch_up_rate(&self) -> u64 {
+        self.shard.image().config().cluster.catch_up_bytes_per_second
+    }
+
+    /// Reads from disk leave a part of the credit to the tails.
+    fn may_read(&self, urgency: Urgency) -> bool {
+        let (lane, window) = (self.lane(urgency), self.window.get());
+        let quarters = if urgency == Urgency::LargeBacklog { 2 } else { 3 };
+        let reads = lane.reads.get();
+        let may_add_one = || {
+            let is_rate_enough = (reads as u64) < self.catch_up_rate() / LANE_READ_BYTES_PER_SECOND;
+            reads < LANE_READS_MAX
+                && lane.pending_bytes.get() < window / 2
+                && (urgency == Urgency::Awaited || is_rate_enough)
+                && self.shard.pool().leaves_reserve((reads + 1) * self.read_bytes.get())
+        };
+        self.in_flight.get() < window / 4 * quarters && (reads == 0 || may_add_one())
+    }
+
+    fn start_read(self: &Rc<Self>, urgency: Urgency) {
+        let (link, lane) = (self.clone(), self.lane(urgency));
+        let Some((feed, read)) = lane.cold.borrow_mut().pop_front() else { return };
+        let estimate = Charge::new(&lane.pending_bytes, self.read_bytes.get());
+        lane.reads.update(|reads| reads + 1);
+        self.shard.env().spawn(Box::pin(async move {
+            let pause = link.read_disk(&feed, read).await;
+            drop(estimate);
+            if let Some(pause) = pause {
+                link.resume();
+                link.shard.env().sleep(pause).await;
+            }
+            link.lane(urgency).reads.update(|reads| reads - 1);
+            link.resume();
+        }));
+    }
+
+    /// Reads for a follower that is behind the tail. Returns the pause that the rate limit needs.
+    async fn read_disk(&self, feed: &Rc<Feed<E>>, read: ColdRead) -> Option<Duration> {
+        let partition = feed.partition()?;
+        let batches = partition.log().read_cold(read).await.unwrap_or_else(|error| {
+            if error.kind() == Kind::Corrupt {
+                self.shard.replicator().faults.report_damage(&partition, &error);
+            }
+            Chain::new()
+        });
+        self.read_bytes.set(batches.len().max(REPLICATION_READ_BYTES));
+        feed.deliver(&batches);
+        feed.partition()?;
+        // The limit must not keep a follower behind producers that are faster.
+        let is_gaining = feed.is_gaining(partition.log().offsets().log_end());
+        if !is_gaining || partition.ask_leader(|it| it.waits_for(feed.follower()))? {
+            return None;
+        }
+        let limit = self.shard.inner.context.rates().catch_up(feed.follower());
+        let now_ns = self.shard.env().monotonic_ns();
+        let turn_ns = limit.reserve(batches.len(), self.catch_up_rate() as f64, now_ns);
+        Some(Duration::from_nanos(turn_ns.end - now_ns))
     }
 }

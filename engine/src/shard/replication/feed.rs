@@ -1,21 +1,30 @@
 //! A leader's side of one subscription: where the follower is, and what it is sent next.
 
 use std::{
-    cell::Cell,
+    cell::{Cell, RefCell},
     rc::{Rc, Weak},
 };
 
-use super::downstream::Downstream;
+use super::{downstream::Downstream, window::Unstored};
 use crate::{
     batch::Header,
     io::{Env, buf::Chain, link::Link},
-    limits::{REPLICATION_READ_BYTES, THROTTLE_BURST_MS},
+    limits::{REPLICATION_READ_BYTES, SMALL_BACKLOG_BYTES, THROTTLE_BURST_MS},
     log::{ColdRead, LogOffsets, Read},
     peer::replication::ToFollower,
     planted::{AnyBug, is_planted},
     shard::partition::{Partition, role::Outflow},
     types::{NodeId, Offset},
 };
+
+/// Decides in which lane of its link a feed waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Urgency {
+    /// The high watermark waits for the follower.
+    Awaited,
+    SmallBacklog,
+    LargeBacklog,
+}
 
 /// See the module.
 pub(super) struct Feed<E: Env> {
@@ -41,6 +50,9 @@ pub(super) struct Feed<E: Env> {
     lag: Cell<i64>,
     /// If it is throttled: the bytes that it may still send, negative after a larger batch.
     allowance: Cell<Option<i64>>,
+    /// That of its current turn.
+    urgency: Cell<Urgency>,
+    unstored: RefCell<Unstored>,
 }
 
 impl<E: Env> Feed<E> {
@@ -68,6 +80,8 @@ impl<E: Env> Feed<E> {
             has_ended: Cell::new(false),
             lag: Cell::new(i64::MAX),
             allowance: Cell::new(None),
+            urgency: Cell::new(Urgency::Awaited),
+            unstored: RefCell::default(),
         })
     }
 
@@ -80,6 +94,21 @@ impl<E: Env> Feed<E> {
     pub(super) fn is_gaining(&self, log_end: Offset) -> bool {
         let lag = log_end.distance_from(self.next.get());
         lag < self.lag.replace(lag)
+    }
+
+    /// Determines the urgency of its next turn. `None` if it has ended.
+    pub(super) fn classify(&self, env: &E) -> Option<Urgency> {
+        let partition = self.partition()?;
+        self.urgency.set(if partition.ask_leader(|it| it.waits_for(self.follower))? {
+            Urgency::Awaited
+        } else {
+            let (log, offsets) = (partition.log(), partition.log().offsets());
+            let (from, end) = (self.next.get().max(offsets.log_start()), offsets.log_end());
+            self.unstored.borrow_mut().observe(end.distance_from(from), env.monotonic_ns());
+            let is_small = log.bytes_between(from, end) <= SMALL_BACKLOG_BYTES;
+            if is_small { Urgency::SmallBacklog } else { Urgency::LargeBacklog }
+        });
+        Some(self.urgency.get())
     }
 
     /// Asks its link for a turn.
@@ -109,6 +138,7 @@ impl<E: Env> Feed<E> {
             partition
                 .update_leader(|leader, _| leader.acknowledged(self.follower, ack_end, log_start));
         }
+        self.unstored.borrow_mut().release(ack_end);
         if self.unverified_end.get().is_some_and(|end| end <= log_start) {
             self.unverified_end.set(None);
             self.request_turn();
@@ -184,6 +214,10 @@ impl<E: Env> Feed<E> {
         self.allowance.set(self.allowance.get().map(|left| left - i64::from(bytes)));
         let (high_watermark, log_start) = (marks.0.0, start.0);
         downstream.push(ToFollower::Records { session, bytes, high_watermark, log_start }, batches);
+        if at > 0 && self.urgency.get() != Urgency::Awaited {
+            let total = downstream.pending_bytes(self.urgency.get());
+            self.unstored.borrow_mut().add(self.next.get(), at, total);
+        }
         if at > 0 && self.next.get() < offsets.log_end() {
             self.request_turn();
         }
@@ -197,6 +231,7 @@ impl<E: Env> Outflow for Feed<E> {
 
     fn end(&self) {
         self.has_ended.set(true);
+        self.unstored.take();
         if let Some(downstream) = self.downstream.upgrade() {
             downstream.forget(self.session);
         }

@@ -3,6 +3,7 @@
 //! - `roles`: makes each replica a leader or a follower, as the newest metadata says.
 //! - `feed`, `downstream`: a leader's side of one subscription, and of one link.
 //! - `subscription`, `upstream`: a follower's side of the same.
+//! - `window`: how many bytes may be on their way to a follower and to its disk.
 //! - `calls`: requests about transactions, which use the same links.
 //! - `throttles`: the rates at which followers that are not in sync are fed.
 //! - `faults`: replicas that must not be elected, until the controller knows.
@@ -34,6 +35,7 @@ mod tail_checks;
 mod throttles;
 mod upstream;
 mod vitals;
+mod window;
 
 use std::{
     cell::{Cell, RefCell},

@@ -7,16 +7,20 @@ use std::{
     rc::Rc,
 };
 
-use super::{calls::Calls, subscription::Subscription};
+use super::{calls::Calls, subscription::Subscription, window};
 use crate::{
     batch::Header,
     io::{
         Env,
         buf::{Chain, Slice},
         link::{Destination, Link},
+        net::BufferKind,
         race,
     },
-    limits::{PEER_CONNECT_TIMEOUT, PEER_IDLE_MS, PEER_RECONNECT_PAUSE, REPLICATION_READ_BYTES},
+    limits::{
+        PEER_CONNECT_TIMEOUT, PEER_IDLE_MS, PEER_RECONNECT_PAUSE, REPLICATION_READ_BYTES,
+        REPLICATION_WINDOW_BYTES,
+    },
     peer::{
         frame::{self, FrameError, FrameReader},
         replication::{ToFollower, ToLeader},
@@ -39,6 +43,8 @@ pub(super) struct Upstream<E: Env> {
     calls: RefCell<Calls>,
     /// Record bytes that have been appended or dropped since the last frame.
     credit: Cell<usize>,
+    /// The bytes by which the window of the current connection was enlarged.
+    granted: Cell<usize>,
     /// The time since the last frame came, since the last keepalive, and without a subscription.
     silent_ms: Cell<u64>,
     keepalive_ms: Cell<u64>,
@@ -57,6 +63,7 @@ impl<E: Env> Upstream<E> {
             unsubscribed: RefCell::default(),
             calls: RefCell::default(),
             credit: Cell::new(0),
+            granted: Cell::new(0),
             silent_ms: Cell::new(0),
             keepalive_ms: Cell::new(0),
             unused_ms: Cell::new(0),
@@ -144,9 +151,28 @@ impl<E: Env> Upstream<E> {
         }
     }
 
+    /// Sizes the window and the receive buffer of a new connection.
+    fn open_window(&self, shard: &Shard<E>, link: &dyn Link) {
+        let (image, upstreams) = (shard.image(), shard.replicator().upstreams.borrow());
+        // Brokers that lead nothing yet will need their part later.
+        let links = upstreams.len().max(image.brokers().count().saturating_sub(1));
+        let granted = upstreams.values().map(|it| it.granted.get()).sum();
+        let extra = window::grant(link.round_trip(), shard.pool().budget_bytes(), links, granted);
+        self.granted.set(extra);
+        self.credit.set(extra);
+        let bytes = match image.config().socket_buffers().replica_receive_bytes {
+            Some(bytes) => BufferKind::Receive.for_setting(bytes),
+            None if extra > 0 => BufferKind::Receive.for_window(REPLICATION_WINDOW_BYTES + extra),
+            None => None,
+        };
+        if let Some((socket, bytes)) = link.socket().zip(bytes) {
+            socket.set_buffer(BufferKind::Receive, bytes);
+        }
+    }
+
     async fn converse(&self, shard: &Shard<E>, address: &str, link: Rc<dyn Link>) {
         self.silent_ms.set(0);
-        self.credit.set(0);
+        self.open_window(shard, &*link);
         self.must_close.rearm();
         let sending = async {
             if self.is_needed() {
@@ -158,6 +184,7 @@ impl<E: Env> Upstream<E> {
             crate::notice!("millrace: closing the replication link to {address}: {error}");
         }
         link.close();
+        self.granted.set(0);
         let subscriptions = self.subscriptions.borrow().clone();
         subscriptions.values().for_each(Subscription::disconnect);
     }
