@@ -155,7 +155,8 @@ pub(super) const OWN: &[Definition] = &[
         "The rate at which this broker reads older records for each follower that is not in sync."),
     row("millrace.scrub.bytes.per.second", Rule::Integer(Long, 0, MAX), Some("8388608"),
         "The rate at which all shards together read sealed segments to detect corruption. 0 \
-         disables scrubbing."),
+         disables scrubbing. If this is not set, the rate rises with the stored size, up to 256 \
+         MiB/s, so that a round takes at most a day or `millrace.scrub.interval.ms`, if longer."),
     row("millrace.scrub.interval.ms", Rule::Integer(Long, 1, MAX), Some("86400000"),
         "The time between two scrubs of all logs. The first starts within ten minutes of startup."),
     row("millrace.set.aside.max.bytes", Rule::Integer(Long, -1, MAX), Some("-1"),

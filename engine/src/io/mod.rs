@@ -68,6 +68,12 @@ pub(crate) fn monotonic_ns() -> u64 {
     sys::monotonic_ns()
 }
 
+/// The CPU time of the calling thread.
+#[must_use]
+pub fn thread_cpu_ns() -> u64 {
+    sys::thread_cpu_ns()
+}
+
 /// Randomness.
 pub trait Entropy {
     /// 64 random bits.

@@ -191,6 +191,15 @@ pub const SEGMENT_OFFSETS_MAX: i64 = 1 << 31;
 /// Longest time from a startup to the first round of the scrubber.
 pub const SCRUB_FIRST_AFTER: Duration = Duration::from_secs(600);
 
+/// The least and the most bytes per second that a node scrubs if no rate is set.
+pub(crate) const SCRUB_RATES: (u64, u64) = (8 << 20, 256 << 20);
+
+/// The time that a round may then take, unless the interval between rounds is longer.
+pub(crate) const SCRUB_ROUND: Duration = Duration::from_secs(86_400);
+
+/// How often a shard that scrubs checks whether that rate has changed.
+pub(crate) const SCRUB_RATE_POLL: Duration = Duration::from_secs(1);
+
 /// Largest jump ahead of the wall clock that retention and compaction follow, in milliseconds.
 pub const CLOCK_JUMP_GUARD_MS: i64 = 300_000;
 

@@ -65,6 +65,7 @@ pub use self::{
         query, reads,
         statistics::LogSample,
     },
+    background::scrubber::Scrubber,
     context::log_directory::LogDirectory,
     delivery::{
         receipt::{DownloadBudget, Receipt},

@@ -1,12 +1,17 @@
-//! Shard 0 accepts every connection, and distributes them round-robin among the shards of the node
-//! that they arrived at.
+//! Shard 0 accepts every connection, and gives it to the least busy shard of the node that it
+//! arrived at.
 //!
 //! A failed accept is logged and retried. Clients wait in the listen backlog meanwhile.
 //!
 //! If an address exceeds its connection rate quota, its connection is accepted, ignored for a while
 //! and then closed (KIP-612), so reconnecting at once gains nothing.
 
-use std::{cell::Cell, io, rc::Rc, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    io,
+    rc::Rc,
+    time::Duration,
+};
 
 use millrace_engine::{
     io::{
@@ -15,33 +20,13 @@ use millrace_engine::{
         race,
     },
     shard::{Shard, message::Arrival},
-    types::ShardId,
 };
 
+use super::balance::Balancer;
 use crate::{
     limits,
     recorder::{Recorder, Refusal},
 };
-
-/// Picks the shards of a node in rotation. The listeners of the node share it.
-#[derive(Clone)]
-pub(super) struct RoundRobin {
-    shards: Rc<[ShardId]>,
-    next: Rc<Cell<usize>>,
-}
-
-impl RoundRobin {
-    /// Rotates over `shards`, which is not empty.
-    pub(super) fn among(shards: impl Iterator<Item = ShardId>) -> Self {
-        Self { shards: shards.collect(), next: Rc::default() }
-    }
-
-    fn take(&self) -> ShardId {
-        let at = self.next.get();
-        self.next.set((at + 1) % self.shards.len());
-        self.shards[at]
-    }
-}
 
 /// `max.connection.creation.rate`, as the time up to which the rate is used. Listeners share it.
 #[derive(Clone, Default)]
@@ -61,7 +46,7 @@ pub(super) async fn run<E: Env>(
     shard: Shard<E>,
     listener: Listener,
     index: usize,
-    round_robin: RoundRobin,
+    balancer: Rc<RefCell<Balancer>>,
     rate: CreationRate,
     recorder: Rc<Recorder>,
 ) {
@@ -83,7 +68,8 @@ pub(super) async fn run<E: Env>(
                 if !delay.is_zero() {
                     shard.env().sleep(delay).await;
                 }
-                shard.give_connection(round_robin.take(), Arrival { accepted, listener: index });
+                let to = balancer.borrow_mut().pick(shard.env().monotonic_ns());
+                shard.give_connection(to, Arrival { accepted, listener: index });
             }
             Err(error) => {
                 let now_ns = shard.env().monotonic_ns();
@@ -136,14 +122,6 @@ fn failure_message(error: &io::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_listeners_of_a_node_share_its_turns() {
-        let round_robin = RoundRobin::among([1, 3, 5].map(ShardId).into_iter());
-        let other = round_robin.clone();
-        let taken = [&round_robin, &other, &round_robin, &other].map(RoundRobin::take);
-        assert_eq!(taken, [1, 3, 5, 1].map(ShardId));
-    }
 
     #[test]
     fn a_failure_is_told_once_in_a_while_and_in_one_line() {

@@ -6,6 +6,7 @@
 
 mod accept;
 mod address_limit;
+mod balance;
 mod control;
 mod controller_clients;
 mod directory_watch;
@@ -48,7 +49,7 @@ use millrace_engine::{
     log::JournalDemand,
     meta::{Image, MetaHandle, writer},
     quota,
-    shard::{OfflinePartitions, Recovered, message::ShardMessage},
+    shard::{OfflinePartitions, Recovered, Scrubber, message::ShardMessage},
     types::ShardId,
 };
 
@@ -83,6 +84,8 @@ struct Plan {
     online_version: AtomicU64,
     address_counts: AddressCounts,
     connection_counts: ConnectionCounts,
+    loads: balance::ShardLoads,
+    scrubber: Scrubber,
     /// The rate limits of background transfers.
     rates: NodeRates,
     nodes: Arc<Nodes>,
@@ -168,10 +171,7 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
             let (control, image) = Control::start(setup, watch.clone(), options.io_backend)?;
             let control = running.control.insert(control);
             if !config.cluster.is_broker {
-                running.summary = format!("ready on {address} (controller){}", membership(&image));
-                watch.begin(image);
-                running.monitor.set_ready();
-                return Ok(running);
+                return Ok(ready_as_controller(running, &address, image));
             }
             ((control.meta_handle(), image), Some((control.link(), status)))
         }
@@ -188,6 +188,8 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
         last_uploads: Arc::default(),
         offline: OfflinePartitions::default(),
         connection_counts: ConnectionCounts::new(&config),
+        loads: balance::ShardLoads::new(options.shards),
+        scrubber: Scrubber::default(),
         rates: NodeRates::default(),
         quotas: quota_settings(&config.quotas),
         config,
@@ -205,6 +207,13 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
     });
     let served = plan.and_then(|plan| running.serve(plan, &options, &route, &ready));
     if let Err(error) = served { Err(running.abort(&meta, error)) } else { Ok(running) }
+}
+
+fn ready_as_controller(mut running: Running, address: &str, image: Arc<Image>) -> Running {
+    running.summary = format!("ready on {address} (controller){}", membership(&image));
+    running.monitor.metadata().begin(image);
+    running.monitor.set_ready();
+    running
 }
 
 /// A single node with no topics to create accepts clients as soon as its first shard is ready.

@@ -16,6 +16,7 @@ use millrace_engine::{
         file::RealDisk,
         race,
         runtime::{MemoryScale, RealEnv, ShardContext},
+        thread_cpu_ns,
     },
     limits::{CLEAN_KEYS_MAX_BYTES, CLEAN_KEYS_MIN_BYTES},
     log::{CleanerLimits, JournalOptions},
@@ -24,7 +25,7 @@ use millrace_engine::{
     },
 };
 
-use super::{Plan, Ready, accept, address_limit::AddressLimit};
+use super::{Plan, Ready, accept, address_limit::AddressLimit, balance::Balancer};
 use crate::{
     conn::{self, Connections},
     handler::{Broker, DecodedRequests, DiskQueues, LoginTurns, ProducerIds, Semaphore, Settings},
@@ -47,12 +48,14 @@ pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
         }
         None => (Rc::default(), Vec::new()),
     };
-    start_log_maintenance(&shard, &plan.config, plan.memory_scale);
+    start_log_maintenance(&shard, &plan);
     let tiering = super::tiering::start(&shard, &plan);
     let broker = Rc::new(broker_of(&plan, shard.clone(), recorder));
     let connections =
         Connections::of_node(broker.clone(), plan.memory_scale, plan.connection_counts.clone());
-    env.spawn(conn::sweep::run(connections.clone()));
+    let mut report_load = plan.loads.clone().reporter(shard.id());
+    let each_round = move |now_ns| report_load(now_ns, thread_cpu_ns());
+    env.spawn(conn::sweep::run_with(connections.clone(), each_round));
     if broker.quorum.is_some() {
         env.spawn(ProducerIds::keep_reserved(broker.clone()));
     }
@@ -97,9 +100,10 @@ fn start_accepting(broker: &Broker, plan: &Plan) {
     let sockets = std::mem::take(&mut *plan.sockets.lock().unwrap_or_else(PoisonError::into_inner));
     let (shard, rate) = (&broker.shard, accept::CreationRate::default());
     for (node, listeners) in (0..).zip(sockets) {
-        let round_robin = accept::RoundRobin::among(plan.nodes.shards_at(node, shard.count()));
+        let shards = plan.nodes.shards_at(node, shard.count());
+        let balancer = Rc::new(RefCell::new(Balancer::among(shards, plan.loads.clone())));
         for (index, listener) in listeners.into_iter().enumerate() {
-            let (shards, recorder) = (round_robin.clone(), broker.recorder.clone());
+            let (shards, recorder) = (balancer.clone(), broker.recorder.clone());
             let task = accept::run(shard.clone(), listener, index, shards, rate.clone(), recorder);
             shard.env().spawn(task);
         }
@@ -107,7 +111,8 @@ fn start_accepting(broker: &Broker, plan: &Plan) {
 }
 
 /// Starts retention, compaction and scrubbing.
-fn start_log_maintenance(shard: &Shard<RealEnv>, config: &BrokerConfig, scale: MemoryScale) {
+fn start_log_maintenance(shard: &Shard<RealEnv>, plan: &Plan) {
+    let (config, scale) = (&plan.config, plan.memory_scale);
     let (env, shards) = (shard.env(), shard.count());
     let interval = Duration::from_millis(config.log_retention_check_interval_ms);
     env.spawn_background(shard.clone().run_maintenance(interval));
@@ -117,8 +122,10 @@ fn start_log_maintenance(shard: &Shard<RealEnv>, config: &BrokerConfig, scale: M
             (backoff, cleaner_limits(config, shards, scale))
         }));
     }
-    if config.scrub_bytes_per_second > 0 {
-        let interval = Duration::from_millis(config.scrub_interval_ms);
+    let interval = Duration::from_millis(config.scrub_interval_ms);
+    if !config.is_set("millrace.scrub.bytes.per.second") {
+        env.spawn_background(plan.scrubber.clone().run(shard.clone(), interval));
+    } else if config.scrub_bytes_per_second > 0 {
         let rate = config.scrub_bytes_per_second as f64;
         env.spawn_background(shard.clone().run_scrubber(interval, rate));
     }

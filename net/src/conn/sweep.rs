@@ -12,11 +12,17 @@ use crate::limits;
 
 /// Looks at the connections for as long as the shard lives; at a stop it wakes them all.
 pub async fn run(connections: Rc<Connections>) {
+    run_with(connections, |_| ()).await;
+}
+
+/// Also calls `each_round` with the monotonic time, which saves an idle shard a second timer.
+pub(crate) async fn run_with(connections: Rc<Connections>, mut each_round: impl FnMut(u64)) {
     let shard = &connections.broker.shard;
     let idle_rounds = rounds_per_idle_sweep(connections.broker.settings.idle_timeout);
     for round in 0_u128.. {
         let pause = shard.env().sleep(limits::SWEEP_INTERVAL);
         millrace_engine::io::race(shard.stopped(), pause).await;
+        each_round(shard.env().monotonic_ns());
         // Who holds nothing can only idle too long.
         let all_idle = connections.holds_nothing() && !shard.is_stopping();
         if !all_idle || round.is_multiple_of(idle_rounds) {

@@ -77,3 +77,10 @@ pub(crate) const PROBE_WAIT_MAX: Duration = Duration::from_millis(500);
 /// The check needs a response of less than 16 MiB, so it is skipped for a request with more
 /// partitions.
 pub(crate) const SHORT_RESPONSE_PARTITIONS_MAX: usize = 10_000;
+
+/// The time over which a shard's CPU use is averaged, and in which new connections form a burst.
+pub(crate) const SHARD_LOAD_PERIOD_NS: u64 = 1_000_000_000;
+
+/// The CPU use that a new connection is assumed to add. Smaller differences between shards are
+/// ignored.
+pub(crate) const NEW_CONNECTION_PERCENT: u64 = 25;

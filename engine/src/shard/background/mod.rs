@@ -3,5 +3,5 @@
 mod cleaner;
 mod maintenance;
 mod partition_list;
-mod scrubber;
+pub(super) mod scrubber;
 mod stalled_retry;
