@@ -109,6 +109,23 @@ fn the_price_of_acks_has_three_replicas_and_equal_settings() {
     }
 }
 
+#[test]
+#[ignore = "long: explores three nodes twice"]
+fn the_default_target_keeps_its_released_name_in_files_and_replays() {
+    let folder = fresh_folder("advice");
+    let line = format!(
+        "{BRIEF} --partitions=1 --acks=all --linger-ms=5 --batch-size=16k --confirm-duration=0"
+    );
+    for (line, out) in [(&*line, "first"), ("replay first", "second")] {
+        let mut command = millrace(binary());
+        command.current_dir(folder.path()).arg("bench").args(line.split(' ')).args(["--out", out]);
+        let (output, out) = (finish(command, ""), folder.path().join(out));
+        assert!(out.join("millrace-acks-all.properties").exists(), "{output:?}");
+        let result = RunFigures::read(&out).expect("a result");
+        assert_eq!(result.targets[0].topic["replication.factor"], "3");
+    }
+}
+
 /// The delay of a response, given the time since the proxy started.
 type Delay = fn(Duration) -> Duration;
 

@@ -1,6 +1,8 @@
 //! `millrace bench run`, `sweep`, `tune`, `knee` and `replay`: loads on one or several targets, and
 //! files of what was found.
 
+mod replay;
+
 use std::{
     cell::Cell,
     fs,
@@ -17,7 +19,7 @@ use millrace_bench::{
     cleanup::Cleaner,
     hosts::{HostOptions, Hosts},
     report,
-    result::{Goal, Lineup, Manifest, Question, RunFigures},
+    result::{Goal, Lineup, Question, RunFigures},
     run::{
         Campaign, FloorWriter, PlannedLoads, Progress, Recorded, Runner, Samples, check_search,
         plan_tuning,
@@ -25,15 +27,12 @@ use millrace_bench::{
     scenario::{self, Driver, Effort, Inputs, Overrides, Workload},
     target::{BrokerLauncher, Target},
 };
-use millrace_engine::{
-    notice,
-    text::{HIDDEN, escape_controls},
-};
+use millrace_engine::{notice, text::escape_controls};
 use millrace_net::client::security::SecuritySettings;
+pub use replay::Replay;
 
 use super::{
-    INVALID_RUN, LIMIT_MISSED, command_config::CommandConfig, consent::Consent, report::read,
-    worker::Secret,
+    INVALID_RUN, LIMIT_MISSED, command_config::CommandConfig, consent::Consent, worker::Secret,
 };
 use crate::{
     failure::{Failure, Outcome},
@@ -43,6 +42,10 @@ use crate::{
 
 /// The time between two progress lines without a terminal.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The name of `tune`'s default target, whatever its number of nodes. Scripts depend on it, because
+/// it is part of the names of the saved files.
+const DEFAULT_NAME: &str = "millrace";
 
 /// A scenario and what it is put on.
 #[derive(Debug, Args)]
@@ -123,16 +126,6 @@ pub struct Knee {
     run: Run,
 }
 
-/// An earlier result.
-#[derive(Debug, Args)]
-pub struct Replay {
-    /// result.json of a run, sweep or knee search, or its directory
-    #[arg(value_name = "FILE")]
-    result: PathBuf,
-    #[command(flatten)]
-    setup: Setup,
-}
-
 #[derive(Debug, Args)]
 struct Setup {
     #[command(flatten)]
@@ -146,6 +139,9 @@ struct Setup {
     /// A replay keeps its stored load, even if the payload topic has changed.
     #[arg(skip)]
     is_replay: bool,
+    /// Whether the first target is called [`DEFAULT_NAME`].
+    #[arg(skip)]
+    has_default_name: bool,
     /// Process ID of a local broker, to measure its CPU time and memory [default: the process that
     /// listens on the broker's port]
     #[arg(long, value_name = "PID", conflicts_with = "targets")]
@@ -217,6 +213,7 @@ impl Tune {
         if !self.run.setup.names_a_target() {
             let target = if scenario.replication_factor == 1 { "millrace" } else { "millrace-3" };
             self.run.setup.lineup.targets.push(target.to_owned());
+            self.run.setup.has_default_name = true;
         }
         if self.question.confirm_duration_s > 0 && !self.question.no_real_client {
             plan_tuning(&scenario, self.question)?;
@@ -265,87 +262,6 @@ impl Knee {
     pub fn run(mut self) -> Outcome {
         let (scenario, notices) = self.run.scenario(None)?;
         self.run.setup.measure(&scenario, Purpose::Search(self.goal), notices)
-    }
-}
-
-impl Replay {
-    /// Measures as the manifest says, where flags say nothing else.
-    pub fn run(mut self) -> Outcome {
-        let RunFigures { manifest, advice, .. } = self.read()?;
-        let Manifest { scenario_toml, lineup, goal, .. } = manifest;
-        let (earlier, out) = (self.result.canonicalize().ok(), self.setup.out.canonicalize().ok());
-        if out.is_some_and(|out| [Some(out.join("result.json")), Some(out)].contains(&earlier)) {
-            return Err(Failure::line(
-                "the replay would overwrite the stored result; choose a different --out directory",
-            ));
-        }
-        let security = self.setup.read_command_config()?;
-        let names_a_target = self.setup.names_a_target();
-        self.setup.lineup = self.setup.lineup.or(lineup);
-        let Lineup { targets, prometheus, .. } = &self.setup.lineup;
-        if let Some(word) = targets.iter().chain(prometheus).find(|it| it.contains(HIDDEN)) {
-            return Err(Failure::line(format!(
-                "{}: results do not store secrets; pass --targets or --prometheus again",
-                escape_controls(word)
-            )));
-        }
-        let mut scenario = Workload::parse("the scenario in the manifest", &scenario_toml)?;
-        // A result may come from anyone, so it decides neither which credentials are read nor
-        // where they are sent.
-        let is_secured = scenario.is_secured() || security.is_secured();
-        if is_secured {
-            scenario = scenario.with_security(&Default::default());
-            for name in scenario.remove_foreign_settings() {
-                notice!("millrace: a secured replay ignores {name:?}; pass it as a flag");
-            }
-            scenario = scenario.with_security(&security);
-        }
-        let applied = self.setup.overrides.apply_to(&mut scenario);
-        let notices = applied.map_err(|error| Failure::line(error.to_string()))?;
-        if (is_secured || scenario.is_secured()) && !(security.is_secured() && names_a_target) {
-            return Err(Failure::line(
-                "a replay with TLS or SASL takes no credentials and no address from the result; \
-                 pass --command-config and --bootstrap-server",
-            ));
-        }
-        let missing = scenario.remove_hidden_settings().join(", ");
-        if !missing.is_empty() {
-            notice!(
-                "millrace: results do not store secrets, so this run lacks {}; pass them as flags \
-                 if it needs them",
-                escape_controls(&missing)
-            );
-        }
-        self.check_samples(&scenario)?;
-        self.setup.is_replay = true;
-        let purpose = advice.map(|it| Purpose::Explore(it.question)).or(goal.map(Purpose::Search));
-        self.setup.measure(&scenario, purpose.unwrap_or(Purpose::Measure), notices)
-    }
-
-    /// A result may come from anyone, so it does not decide on which hosts programs are run.
-    fn read(&self) -> Outcome<RunFigures> {
-        let result = read(&self.result)?;
-        if result.targets.iter().any(|it| !it.hosts.is_empty()) {
-            notice!("millrace: a replay uses only the hosts and workers that its own flags name");
-        }
-        Ok(result)
-    }
-
-    /// A result may come from anyone, so it does not decide which of the user's data is sent.
-    fn check_samples(&self, scenario: &Workload) -> Outcome {
-        let is_given = |key| self.setup.overrides.is_given(key);
-        let mut points = scenario.points()?.into_iter().map(|it| it.1);
-        let is_foreign = |it: Workload| {
-            !it.payload_file.is_empty() && !is_given("payload_file")
-                || !it.payload_topic.is_empty() && !is_given("payload_topic")
-        };
-        if points.any(is_foreign) {
-            return Err(Failure::line(
-                "a replay reads no file and no topic that the result names; pass --payload-file or \
-                 --payload-topic again, or choose a --payload",
-            ));
-        }
-        Ok(())
     }
 }
 
@@ -501,6 +417,9 @@ impl Setup {
             Cpus::Auto => Target::all_on_own_cpus(&self.lineup, &launcher, &go_on)?,
             Cpus::Shared => Target::all_while(&self.lineup, &launcher, &go_on)?,
         };
+        if self.has_default_name {
+            DEFAULT_NAME.clone_into(&mut targets[0].name);
+        }
         self.broker_pid.into_iter().for_each(|pid| targets[0].choose_process(pid));
         let logged = Cell::new(Instant::now());
         let on_progress = |progress: &Progress<'_>| {
