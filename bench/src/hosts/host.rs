@@ -17,8 +17,9 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::pipe::{POLL_INTERVAL, Pipe, RUNNER_SILENCE_MAX};
 
-/// Both ends must be the same program, because they exchange its own structures.
-pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// Both ends must be the same program, because they exchange its own structures. The protocol's
+/// number tells apart builds that have the same package version.
+pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " with worker protocol 2");
 
 /// The limit on a request to a worker that is alive. It may have to build a driver.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1_800);

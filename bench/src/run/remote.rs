@@ -74,7 +74,8 @@ impl Remote {
         let failed = |error: io::Error| ClientError::from_io(&name, &error);
         let response: std::result::Result<(), String> =
             greeting.send(&(VERSION, secret)).and_then(|()| greeting.receive()).map_err(failed)?;
-        response.map_err(|reason| ClientError::invalid(reason).during(&name))?;
+        let refusal = format!("{name} refused millrace {VERSION}");
+        response.map_err(|reason| ClientError::invalid(reason).during(&refusal))?;
         let pipe = greeting.into_pipe(RUNNER_SILENCE_MAX).map_err(failed)?;
         Ok(Self::new(Arc::new(Host::new(address, pipe)), None))
     }

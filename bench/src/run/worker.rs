@@ -346,6 +346,17 @@ mod tests {
     }
 
     #[test]
+    fn a_runner_with_the_first_protocol_is_told_the_version() -> io::Result<()> {
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let mut runner = Greeting::new(TcpStream::connect(listener.local_addr()?)?)?;
+        runner.send(&("0.4.0", "right"))?;
+        work_for(listener.accept()?.0, "right", &SecuritySettings::default(), ClockAnchor::wall())?;
+        let response: std::result::Result<(), String> = runner.receive()?;
+        assert!(response.is_err_and(|it| it.contains(VERSION)));
+        Ok(())
+    }
+
+    #[test]
     fn a_stranger_is_refused() {
         let refusal = worker(0, "wrong").err().expect("refused").to_string();
         assert!(refusal.contains("--secret-file"), "{refusal}");
