@@ -77,6 +77,18 @@ fn advice_starts_from_the_users_file_and_says_that_the_client_is_missing() {
 }
 
 #[test]
+fn a_driver_that_cannot_be_built_is_named_before_a_broker_starts() {
+    for (line, expected) in [
+        ("sweep --vary=driver=native,librdkafka", "--driver librdkafka: cannot run cargo"),
+        (BRIEF, "will not be confirmed with the real client: cannot run java"),
+    ] {
+        let line = format!("{line} --targets=millrace --broker-binary=/bin/false");
+        let (_, output) = bench(&line, false);
+        assert!(String::from_utf8_lossy(&output.stderr).contains(expected), "{output:?}");
+    }
+}
+
+#[test]
 fn records_that_the_broker_refuses_end_the_run_without_advice() {
     let broker = Broker::start(Options::default().with_shards(1));
     for acks in ["all", "0"] {

@@ -109,7 +109,7 @@ fn a_sweep_continues_with_the_loads_that_it_has_saved() {
     fs::write(&paths[0], &texts[0][..100]).expect("a torn write");
     assert!(resume(&["--keys=5"]).contains("has loads with another scenario (keys = 0)"));
     let said = resume(&[]);
-    assert!(said.contains("resumed: 2 of its loads"), "{said}");
+    assert!(said.contains("resumed: 2 of its loads") && said.contains(" in 50 records"), "{said}");
     let points = result(folder, &said).targets;
     let fates = points.iter().map(|it| (it.delivery.acknowledged, it.delivery.lost));
     assert_eq!(fates.collect::<Vec<_>>(), [(50, 0); 3]);

@@ -51,6 +51,19 @@ impl Volume {
         Ok(())
     }
 
+    /// What is left after the `finished` loads. Those of a search were never part of the sum.
+    pub fn without(self, finished: Self) -> Self {
+        if self.has_search {
+            return self;
+        }
+        Self {
+            records: (self.records - finished.records).max(0.0),
+            bytes: (self.bytes - finished.bytes).max(0.0),
+            saturated_s: (self.saturated_s - finished.saturated_s).max(0.0),
+            ..self
+        }
+    }
+
     /// Whether only the cluster limits it.
     pub fn is_unbounded(&self) -> bool {
         self.saturated_s > 0.0 || self.has_search

@@ -16,7 +16,10 @@ use millrace_net::client::{
     error::{ClientError, Result},
     murmur2::murmur2,
 };
-use serde::{Serialize, de::DeserializeOwned};
+use serde::{
+    Serialize,
+    de::{DeserializeOwned, IgnoredAny},
+};
 
 use super::measurement::Measurement;
 use crate::{
@@ -40,6 +43,8 @@ pub struct Campaign {
     is_claimed: bool,
     /// How often each kind of load has come up, by its checksum.
     counts: BTreeMap<u32, u32>,
+    targets: usize,
+    finished: Vec<Workload>,
     restored: usize,
     saved: usize,
     failure: Option<String>,
@@ -69,6 +74,8 @@ impl Campaign {
             setup: setup.map(|(name, value)| (name.to_owned(), value)).into(),
             is_claimed: false,
             counts: BTreeMap::new(),
+            targets: targets.len(),
+            finished: Vec::new(),
             restored: 0,
             saved: 0,
             failure: None,
@@ -101,7 +108,27 @@ impl Campaign {
             )));
         }
         self.is_claimed = true;
+        let mut by_target: BTreeMap<String, Vec<Workload>> = BTreeMap::new();
+        for (target, load) in self.files().filter_map(|it| self.read_key(&it)) {
+            by_target.entry(target).or_default().push(load);
+        }
+        if by_target.len() >= self.targets {
+            self.finished = by_target.into_values().min_by_key(Vec::len).unwrap_or_default();
+        }
         Ok(())
+    }
+
+    /// The loads that [`Campaign::resume`] found for the target that has the most left to do.
+    #[must_use]
+    pub fn finished_loads(&self) -> &[Workload] {
+        &self.finished
+    }
+
+    /// The target and the scenario of a saved load.
+    fn read_key(&self, file: &Path) -> Option<(String, Workload)> {
+        let (key, _): (String, IgnoredAny) = self.read(file.file_stem()?.to_str()?)?;
+        let mut parts = key.splitn(3, '\n');
+        Some((parts.next()?.to_owned(), Workload::parse("a saved load", parts.nth(1)?).ok()?))
     }
 
     /// The place of the next load, which puts `scenario` on `target`.
@@ -162,10 +189,14 @@ impl Campaign {
         Ok(())
     }
 
-    /// Removes only files of its own kind.
-    fn clear(&self) {
+    /// Only the files of its own kind.
+    fn files(&self) -> impl Iterator<Item = PathBuf> {
         let paths = fs::read_dir(&self.folder).into_iter().flatten().flatten().map(|it| it.path());
-        for path in paths.filter(|it| it.extension().is_some_and(|it| it == EXTENSION)) {
+        paths.filter(|it| it.extension().is_some_and(|it| it == EXTENSION))
+    }
+
+    fn clear(&self) {
+        for path in self.files() {
             let _stays = fs::remove_file(path);
         }
         let _has_other_files = fs::remove_dir(&self.folder);

@@ -55,7 +55,7 @@ use millrace_net::client::{
     error::{ClientError, Result},
     keep_on,
 };
-pub use preflight::PlannedLoads;
+pub use preflight::{PlannedLoads, build_drivers};
 use remote::Remote;
 use sustain::Measured;
 pub use tune::plan_tuning;

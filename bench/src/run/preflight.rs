@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use millrace_net::client::error::Result;
 
-use super::{JAVA_PREHEATS, PREHEAT_S, Samples, tune::tuning_loads};
+use super::{
+    Campaign, JAVA_PREHEATS, PREHEAT_S, Samples, driver,
+    tune::{real_client_check, tuning_loads},
+};
 use crate::{
     payload::new_run,
     preflight::{Access, Preflight, Volume},
@@ -12,6 +15,28 @@ use crate::{
     scenario::{Driver, Mode, Workload},
     topic::{self, TEMPORARY_TOPIC},
 };
+
+/// Builds the drivers of `scenario`, so that a failure is known before any broker starts. An
+/// exploration of `question` can do without its real client, so that failure returns a notice.
+///
+/// # Errors
+/// With what to install, or with the path of the build's log.
+pub fn build_drivers(
+    scenario: &Workload,
+    lineup: &Lineup,
+    question: Option<Question>,
+) -> Result<Option<String>> {
+    // Workers that the user has started build their own.
+    if !lineup.workers.is_empty() {
+        return Ok(None);
+    }
+    for (_, point) in scenario.points()? {
+        driver::build(&point).map_err(|it| driver::unavailable(point.driver, &it))?;
+    }
+    let load = question.and_then(|it| real_client_check(scenario, it));
+    let failure = load.and_then(|it| driver::build(&it).err());
+    Ok(failure.map(|it| format!("the advice will not be confirmed with the real client: {it}")))
+}
 
 /// Each kind of load that a target gets, and how often.
 #[derive(Debug)]
@@ -42,12 +67,18 @@ impl PlannedLoads {
         tuning_loads(scenario, question).map(Self)
     }
 
-    /// Adds up the volume, and checks each cluster of `lineup` that is not started for the run.
+    /// Adds up the volume that `campaign` has not saved yet, and checks each cluster of `lineup`
+    /// that is not started for the run.
     ///
     /// # Errors
     /// If such a cluster cannot be reached, or a permission is missing.
-    pub fn check(&self, lineup: &Lineup, samples: &Samples) -> Result<Preflight> {
-        let (volume, addresses) = (self.volume(lineup, samples)?, lineup.addresses());
+    pub fn check(
+        &self,
+        lineup: &Lineup,
+        samples: &Samples,
+        campaign: &Campaign,
+    ) -> Result<Preflight> {
+        let (volume, addresses) = (self.volume(lineup, samples, campaign)?, lineup.addresses());
         let place = match &addresses[..] {
             _ if lineup.targets.len() > 1 => "each target",
             [address] => address,
@@ -82,18 +113,20 @@ impl PlannedLoads {
         Ok(found)
     }
 
-    fn volume(&self, lineup: &Lineup, samples: &Samples) -> Result<Volume> {
+    fn volume(&self, lineup: &Lineup, samples: &Samples, campaign: &Campaign) -> Result<Volume> {
         let has_jvm =
             lineup.preheat_s.is_none() && self.0.iter().any(|it| it.0.driver == Driver::Java);
         let duration_s =
             lineup.longest_preheat_s() + u64::from(has_jvm) * PREHEAT_S * JAVA_PREHEATS as u64;
         let preheat =
             self.0.first().map(|it| (Workload { warmup_s: 0, duration_s, ..it.0.clone() }, 1));
-        let mut volume = Volume::default();
-        for (mut load, count) in self.0.iter().cloned().chain(preheat) {
+        let add = |mut volume: Volume, (mut load, count): (Workload, u32)| {
             load.record_size_bytes = samples.mean_bytes(&load).unwrap_or(load.record_size_bytes);
-            volume.add(&load.settled(), count)?;
-        }
-        Ok(volume)
+            volume.add(&load.settled(), count).map(|()| volume)
+        };
+        let all = self.0.iter().cloned().try_fold(Volume::default(), add)?;
+        let mut saved = campaign.finished_loads().iter().map(|it| (it.clone(), 1));
+        let saved = saved.try_fold(Volume::default(), add)?;
+        preheat.into_iter().try_fold(all.without(saved), add)
     }
 }

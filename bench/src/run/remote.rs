@@ -107,7 +107,7 @@ impl Remote {
 
     /// Builds the driver here, so that the worker needs no compiler and no downloads.
     fn copy_driver(&self, job: &Job) -> Result<()> {
-        let failed = |it| ClientError::invalid(format!("--driver {}: {it}", job.scenario.driver));
+        let failed = |it| driver::unavailable(job.scenario.driver, &it);
         let files = cache::files_for_workers(|| driver::build(&job.scenario)).map_err(failed)?;
         files.iter().try_for_each(|(from, to)| self.host.copy(from, to, &|| true))
     }

@@ -173,6 +173,12 @@ pub fn tuning_loads(scenario: &Workload, question: Question) -> Result<Vec<(Work
     Ok(Plan::new(scenario, question)?.loads())
 }
 
+/// The first load that an exploration gives to the real client, if it uses that client.
+pub fn real_client_check(scenario: &Workload, question: Question) -> Option<Workload> {
+    let load = Plan::new(scenario, question).ok()?.check(scenario.client().driver()).ok();
+    load.filter(|_| question.confirm_duration_s > 0 && !question.no_real_client)
+}
+
 /// Checks that the producer settings of `scenario` can be explored. Returns about how many loads
 /// that needs on each target, and how long they take.
 ///

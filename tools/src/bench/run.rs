@@ -21,8 +21,8 @@ use millrace_bench::{
     report,
     result::{Goal, Lineup, Question, RunFigures},
     run::{
-        Campaign, FloorWriter, PlannedLoads, Progress, Recorded, Runner, Samples, check_search,
-        plan_tuning,
+        Campaign, FloorWriter, PlannedLoads, Progress, Recorded, Runner, Samples, build_drivers,
+        check_search, plan_tuning,
     },
     scenario::{self, Driver, Effort, Inputs, Overrides, Workload},
     target::{BrokerLauncher, Target},
@@ -300,13 +300,19 @@ impl Setup {
     }
 
     /// Checks the targets and states the volume. Returns whether to run.
-    fn may_write(&self, scenario: &Workload, purpose: Purpose, samples: &Samples) -> Outcome<bool> {
+    fn may_write(
+        &self,
+        scenario: &Workload,
+        purpose: Purpose,
+        samples: &Samples,
+        campaign: &Campaign,
+    ) -> Outcome<bool> {
         let loads = match purpose {
             Purpose::Measure => PlannedLoads::of_run(scenario),
             Purpose::Search(_) => PlannedLoads::of_search(scenario),
             Purpose::Explore(question) => PlannedLoads::of_tuning(scenario, question),
         }?;
-        self.consent.obtain(&loads.check(&self.lineup, samples)?)
+        self.consent.obtain(&loads.check(&self.lineup, samples, campaign)?)
     }
 
     fn measure(
@@ -332,16 +338,19 @@ impl Setup {
             check_writable(&self.out).map_err(unwritable)?;
         }
         tell(&notices);
+        let mut campaign = self.campaign(scenario)?;
         if let Some((loads, length)) = plan {
+            let finished = campaign.finished_loads();
+            let left = length.saturating_sub(finished.iter().map(Workload::end).sum());
             notice!(
-                "millrace: about {loads} loads on each target, in about {:.1} minutes",
-                length.as_secs_f64() / 60.0
+                "millrace: about {} loads on each target, in about {:.1} minutes",
+                (loads as usize).saturating_sub(finished.len()),
+                left.as_secs_f64() / 60.0
             );
         }
-        if !self.may_write(scenario, purpose, &samples)? {
+        if !self.may_write(scenario, purpose, &samples, &campaign)? {
             return Ok(());
         }
-        let mut campaign = self.campaign(scenario)?;
         let found = self.loads(scenario, purpose, samples, &mut campaign);
         show("");
         let written = found.and_then(|(mut found, is_complete)| {
@@ -361,7 +370,7 @@ impl Setup {
         let mut campaign = Campaign::new(&self.out, scenario, &self.lineup, &hosts);
         if self.resume {
             campaign.resume()?;
-        } else if campaign.has_saved_loads() {
+        } else if campaign.has_saved_loads() && !self.consent.dry_run {
             notice!(
                 "millrace: --out has an unfinished run, which this one replaces after its first \
                  load; to continue it, press Ctrl-C and add --resume"
@@ -410,6 +419,10 @@ impl Setup {
             })?;
         }
         let hosts = Hosts::connect(&self.hosts, &self.lineup, scenario, &go_on)?;
+        if let Some(notice) = build_drivers(scenario, &self.lineup, purpose.question())? {
+            show("");
+            tell(&[notice]);
+        }
         let mut targets = match self.cpus {
             _ if self.hosts.default_target().is_some() => {
                 Target::all_on_hosts(&self.lineup, &launcher, &hosts, &go_on)?
@@ -444,6 +457,10 @@ impl Setup {
 }
 
 impl Purpose {
+    fn question(self) -> Option<Question> {
+        if let Self::Explore(question) = self { Some(question) } else { None }
+    }
+
     fn pursue(self, mut runner: Runner<'_>, scenario: &Workload) -> Outcome<(Recorded, bool)> {
         let found = match self {
             Self::Measure => runner.execute(scenario),

@@ -13,7 +13,7 @@ mod transactional;
 use std::{sync::Arc, time::Duration};
 
 use millrace_net::client::error::{ClientError, Result};
-pub use process::{Process, Processes, build};
+pub use process::{Process, Processes, build, unavailable};
 pub use settings::producer_settings;
 
 use super::{

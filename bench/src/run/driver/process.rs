@@ -41,11 +41,16 @@ impl Processes {
             return Ok(Some(process.clone()));
         }
         let Some(command) = command(scenario) else { return Ok(None) };
-        let failed = |error| ClientError::invalid(format!("--driver {driver}: {error}"));
+        let failed = |error| unavailable(driver, &error);
         let process = Arc::new(command.and_then(Process::start).map_err(failed)?);
         self.running.push((key, process.clone()));
         Ok(Some(process))
     }
+}
+
+/// The error of a driver that cannot be built or started.
+pub fn unavailable(driver: Driver, cause: &io::Error) -> ClientError {
+    ClientError::invalid(format!("--driver {driver}: {cause}"))
 }
 
 /// Builds the driver of `scenario`, unless the cache has it.
