@@ -150,7 +150,8 @@ counter_columns() {
 describe_run() {
   local result=$memory/result/result.json started figures seconds=$duration
   [ "$2" != backlog ] || seconds=0
-  jq -e '.targets[0].delivery | .acknowledged > 0 and .failed + .lost + .duplicated == 0' "$result" \
+  jq -e '(.targets[0].delivery | .acknowledged > 0 and .failed + .lost + .duplicated == 0)
+    and all(.notices[]; contains("did not read") | not)' "$result" \
     > /dev/null || fail "records of $2 failed or were lost: $(tail "$logs/bench.log" "$logs/$1.log")"
   started=$(grep -ohP 'StartTime: \K[\d.]+' "$memory"/result/*-ack.hdr)
   figures=$(jq -r 'def per($unit): if . then (. / $unit * 1000 | round) / 1000 else "" end;

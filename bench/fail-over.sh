@@ -43,7 +43,8 @@ rounds() {
       ($pause / 1000 | round), .delivery.acknowledged, .delivery.failed,
       $runs[.repetition - 1].valid]
     | @tsv' "$result/result.json"
-  jq -e '.targets[0] | .delivery.lost + .delivery.duplicated == 0 and all(.faults[]; .recovered_s)
+  jq -e '.targets[0] | .delivery.lost + .delivery.duplicated + .unread_records == 0
+    and all(.faults[]; .recovered_s)
     and (.faults | unique_by(.repetition) | length) == (.repetitions | length)' \
     "$result/result.json" > /dev/null ||
     { echo "records were lost or duplicated, or a fault failed; see $result" >&2; exit 1; }

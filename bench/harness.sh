@@ -225,8 +225,8 @@ bench_run() { "$millrace" bench run "$@" < /dev/null || [ $? = 3 ]; }
 
 # Path of a result.json.
 check_delivery() {
-  jq -e 'all(.targets[].delivery; .lost + .duplicated == 0)' "$1" > /dev/null ||
-    fail "records were lost or duplicated; see $1"
+  jq -e 'all(.targets[]; .delivery.lost + .delivery.duplicated + .unread_records == 0)' "$1" > /dev/null ||
+    fail "records were lost, unread or duplicated; see $1"
 }
 
 # Waits up to 30 s until the brokers have removed their deleted topics, and lets the disk finish.

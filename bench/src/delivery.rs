@@ -2,7 +2,7 @@
 //!
 //! Owns one bit for each record after the first one that is missing. Knows a record's stamp, and no
 //! clock or latency. Invariant: a record that was acknowledged and is not in what a
-//! subscription received is counted as lost there, whatever else came.
+//! subscription received is counted as missing there, whatever else came.
 
 use std::collections::VecDeque;
 
@@ -84,6 +84,12 @@ impl Ledger {
             self.producers.resize_with(at + 1, Sequences::default);
         }
         self.producers[at].insert(sequence)
+    }
+
+    /// Whether it has the record with `stamp`.
+    pub(crate) fn contains(&self, Stamp { producer, sequence, .. }: Stamp) -> bool {
+        let sequences = self.producers.get(producer as usize);
+        sequences.is_some_and(|it| it.word(sequence / 64) & (1 << (sequence % 64)) != 0)
     }
 
     /// Adds all of another; returns how many were in both.

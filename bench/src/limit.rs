@@ -9,7 +9,7 @@ use crate::{
     latency::{self, BEYOND_MIN, Distribution},
     quantity::{self, Parsed, Rate},
     report::units,
-    result::{Delivery, LimitCheck, TargetFigures},
+    result::{LimitCheck, TargetFigures},
     scenario::Workload,
 };
 
@@ -65,7 +65,7 @@ enum Figure {
     Commit(Statistic),
     Rate,
     ByteRate,
-    Count(fn(&Delivery) -> u64),
+    Count(fn(&TargetFigures) -> Option<f64>),
     /// The longest time without acknowledgements in any fault.
     Gap,
 }
@@ -84,10 +84,10 @@ fn figure(name: &str) -> Option<Figure> {
     Some(match (name, name.split_once('.')) {
         ("rate", _) => Figure::Rate,
         ("gap", _) => Figure::Gap,
-        ("lost", _) => Figure::Count(|it| it.lost),
-        ("duplicated", _) => Figure::Count(|it| it.duplicated),
-        ("reordered", _) => Figure::Count(|it| it.reordered),
-        ("failed", _) => Figure::Count(|it| it.failed),
+        ("lost", _) => Figure::Count(|it| it.checked(it.delivery.lost)),
+        ("duplicated", _) => Figure::Count(|it| it.checked(it.delivery.duplicated)),
+        ("reordered", _) => Figure::Count(|it| it.checked(it.delivery.reordered)),
+        ("failed", _) => Figure::Count(|it| Some(it.delivery.failed as f64)),
         (_, Some(("end-to-end" | "e2e", rest))) => Figure::EndToEnd(statistic(rest)?),
         (_, Some(("commit", rest))) => Figure::Commit(statistic(rest)?),
         (_, Some(("ack", rest))) => Figure::Ack(statistic(rest)?),
@@ -165,7 +165,7 @@ impl<'t> Limit<'t> {
                 if it < 100.0 { units::number(it) } else { units::whole(it.floor()) }
             }),
             Figure::ByteRate => (Some(target.throughput_bytes_per_s), units::bytes_per_s),
-            Figure::Count(of) => (Some(of(&target.delivery) as f64), units::whole),
+            Figure::Count(of) => (of(target), units::whole),
             Figure::Gap => {
                 let gaps =
                     target.faults.iter().map(|it| it.longest_gap.map_or(0.0, |it| it.length_us));
@@ -178,6 +178,9 @@ impl<'t> Limit<'t> {
         });
         let outcome = match measured {
             Some(value) => format!("{} was {}", self.name, format(value).replace('\u{a0}', " ")),
+            None if matches!(self.figure, Figure::Count(_)) => {
+                format!("{} is unknown, because records were not read", self.name)
+            }
             None => format!("too few records were measured for {}", self.name),
         };
         LimitCheck { limit: self.text.to_owned(), measured, holds, outcome }
@@ -187,6 +190,7 @@ impl<'t> Limit<'t> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::result::Delivery;
 
     #[test]
     fn a_limit_is_a_maximum_except_for_the_rate_and_missing_data_misses_it() {

@@ -4,7 +4,7 @@ use std::{fs, process::Stdio};
 
 use millrace_bench::{
     accounting::process::{Usage, tree},
-    result::{FaultKind, RunResult},
+    result::{FaultKind, RunFigures, RunResult},
 };
 use millrace_tests::{
     broker::{binary, fresh_folder, millrace},
@@ -45,6 +45,7 @@ fn three_nodes_keep_every_record_through_a_pause_a_kill_and_a_rolling_restart() 
     let delivery = target.delivery;
     assert_eq!((delivery.sent, delivery.acknowledged), (1_600, 1_600));
     assert_eq!((delivery.lost, delivery.duplicated, delivery.reordered), (0, 0, 0));
+    assert_eq!(RunFigures::read(out.path()).expect("a result").targets[0].unread_records, 0);
     assert_eq!(target.faults.iter().map(|it| it.delivery.acknowledged).sum::<u64>(), 1_600);
     // The total includes every second, although each node's process was replaced.
     let by_second: f64 = target.seconds.iter().filter_map(|it| it.broker_cpu_cores).sum();

@@ -111,7 +111,8 @@ fn a_sweep_continues_with_the_loads_that_it_has_saved() {
     let said = resume(&[]);
     assert!(said.contains("resumed: 2 of its loads") && said.contains(" in 50 records"), "{said}");
     let points = result(folder, &said).targets;
-    let fates = points.iter().map(|it| (it.delivery.acknowledged, it.delivery.lost));
+    let fates =
+        points.iter().map(|it| (it.delivery.acknowledged, it.delivery.lost + it.unread_records));
     assert_eq!(fates.collect::<Vec<_>>(), [(50, 0); 3]);
     assert!(!saved.exists());
 }
@@ -134,7 +135,10 @@ fn a_broker_and_a_worker_run_over_pipes_and_leave_nothing() {
     let said =
         errors(folder, &[&hosts[..], &["--worker-dir", path, STARTED, "--duration=1"]].concat());
     let target = &result(folder, &said).targets[0];
-    assert_eq!((target.delivery.acknowledged, target.delivery.lost), (50, 0));
+    assert_eq!(
+        (target.delivery.acknowledged, target.delivery.lost + target.unread_records),
+        (50, 0)
+    );
     let [broker, worker] = &target.hosts[..] else { panic!("{:?}", target.hosts) };
     assert_eq!([&broker.name, &worker.name], ["a", "b"]);
     assert!(

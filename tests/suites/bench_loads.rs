@@ -3,6 +3,11 @@
 use std::{collections::BTreeSet, fs};
 
 use millrace_bench::result::{RunFigures, TargetFigures};
+use millrace_net::client::{
+    admin::{Admin, NewTopic},
+    config::ClientConfig,
+};
+use millrace_tests::cluster::eventually;
 use millrace_tests::command::{done, failed, run};
 
 use crate::bench_workloads::{Bench, assert_delivered};
@@ -15,7 +20,7 @@ fn load(bench: &Bench, flags: &str) -> TargetFigures {
     let delivery = target.delivery;
     let faults = [delivery.lost, delivery.duplicated, delivery.reordered, delivery.failed];
     assert!(
-        delivery.acknowledged > 0 && faults == [0; 4],
+        delivery.acknowledged > 0 && faults == [0; 4] && target.unread_records == 0,
         "{flags}: {delivery:?}, {:?}",
         target.invalid_reason
     );
@@ -225,4 +230,20 @@ fn the_other_drivers_send_and_read_the_same_loads() {
         assert!((0.49..0.56).contains(&batches.stored_ratio), "{driver}: {batches:?}");
         assert_falls_behind(&bench, &own);
     }
+}
+
+#[test]
+#[ignore = "long: waits 15 s for a consumer that gets nothing"]
+fn records_that_a_stalled_consumer_has_not_read_are_not_lost() {
+    let bench = Bench::start();
+    let mut admin = Admin::connect(ClientConfig::new(bench.broker.bootstrap())).expect("it is up");
+    admin.create_topic(&NewTopic { partitions: 1, ..NewTopic::new("t") }, false).expect("new");
+    let flags = "--topic=t --rate=50 --consumer-property=fetch.min.bytes=1000000 \
+                 --consumer-property=fetch.max.wait.ms=29000";
+    std::thread::scope(|scope| {
+        scope.spawn(|| eventually("ten records", || admin.delete_records("t", 0, 10).ok()));
+        bench.run(&flags.split(' ').collect::<Vec<_>>());
+    });
+    let target = RunFigures::read(bench.path("out").as_ref()).expect("a result").targets.remove(0);
+    assert_eq!((target.valid, target.delivery.lost, target.unread_records), (false, 10, 40));
 }

@@ -39,6 +39,7 @@ fn bench(out: &Path, arguments: &[&str]) -> (RunResult, Output) {
     let complaint = String::from_utf8_lossy(&output.stderr);
     let text = std::fs::read_to_string(out.join("result.json"));
     let text = text.unwrap_or_else(|error| panic!("{error}: {complaint}"));
+    assert!(!text.contains("the consumers did not read"), "{output:?}");
     (RunResult::from_json(&text).expect("a result"), output)
 }
 

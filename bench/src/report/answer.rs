@@ -169,7 +169,7 @@ fn fault_facts(
         ("duplicated", delivery.duplicated),
         ("reordered", delivery.reordered),
     ];
-    facts.extend(counts.map(|(name, count)| (name, units::whole(count as f64))));
+    facts.extend(counts.map(|(name, count)| (name, units::checked(target.checked(count)))));
     facts
 }
 

@@ -85,7 +85,7 @@ pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
 pub fn facts(target: &TargetFigures) -> Vec<(&'static str, String)> {
     let others = BacklogFigure::ALL.into_iter().filter(|it| *it != BacklogFigure::BytesPerS);
     let mut facts: Vec<_> = others.map(|it| (title(it), median(target, it))).collect();
-    facts.push(("records lost", units::whole(target.delivery.lost as f64)));
+    facts.push(("records lost", units::checked(target.checked(target.delivery.lost))));
     facts
 }
 

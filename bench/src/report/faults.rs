@@ -86,7 +86,9 @@ pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
     let claim = sentence(claim, " Handing leadership back stopped them for ", &hand_backs);
     let is_clean = views.iter().all(|view| {
         let delivery = &view.target.delivery;
-        view.invalid().is_none() && delivery.lost + delivery.duplicated + delivery.reordered == 0
+        view.invalid().is_none()
+            && view.target.unread_records == 0
+            && delivery.lost + delivery.duplicated + delivery.reordered == 0
     });
     let check = if is_clean { " No record was lost, duplicated or reordered." } else { "" };
     (!gaps.is_empty()).then(|| claim.text(check))
@@ -97,6 +99,9 @@ pub fn lines(view: &TargetView<'_>) -> Vec<String> {
     let line = |(at, fault): (usize, &FaultFigures)| {
         let FaultDelivery { acknowledged, lost, duplicated, reordered, failed, .. } =
             fault.delivery;
+        let [lost, duplicated, reordered] = [lost, duplicated, reordered].map(|it| {
+            view.target.checked(it).map_or_else(|| units::checked(None), |_| it.to_string())
+        });
         let gap = gap_us(fault).map(|us| units::duration(us) + " without acknowledgements");
         let hand_back = view.target.hand_back_gap_us(at);
         let hand_back = hand_back.map(|us| format!("; {} at the hand-back", units::duration(us)));
@@ -279,8 +284,8 @@ fn row((at, fault): (usize, &FaultFigures), target: &TargetFigures) -> Element {
     }
     let name = element("th").with("scope", "row").text(title(fault, target));
     let cell = |text: String| element("td").text(text);
-    let violations = |count: u64| match cell(units::whole(count as f64)) {
-        cell if count > 0 => cell.with("class", "bad"),
+    let violations = |count: Option<f64>| match cell(units::checked(count)) {
+        cell if count > Some(0.0) => cell.with("class", "bad"),
         cell => cell,
     };
     element("tr")
@@ -290,5 +295,6 @@ fn row((at, fault): (usize, &FaultFigures), target: &TargetFigures) -> Element {
         .child(cell(units::or_missing(target.hand_back_gap_us(at), units::duration)))
         .child(cell(units::or_missing(fault.recovered_s.map(|it| it - fault.at_s), seconds)))
         .child(cell(units::whole(acknowledged as f64)))
-        .children([lost, duplicated, reordered, failed].map(violations))
+        .children([lost, duplicated, reordered].map(|it| violations(target.checked(it))))
+        .child(violations(Some(failed as f64)))
 }

@@ -56,9 +56,9 @@ const COMMITS: [Figure; 4] = [
 const DELIVERY: [Figure; 7] = [
     ("sent", |it| units::whole(it.delivery.sent as f64)),
     ("acknowledged", |it| units::whole(it.delivery.acknowledged as f64)),
-    ("lost", |it| units::whole(it.delivery.lost as f64)),
-    ("duplicated", |it| units::whole(it.delivery.duplicated as f64)),
-    ("reordered", |it| units::whole(it.delivery.reordered as f64)),
+    ("lost", |it| units::checked(it.checked(it.delivery.lost))),
+    ("duplicated", |it| units::checked(it.checked(it.delivery.duplicated))),
+    ("reordered", |it| units::checked(it.checked(it.delivery.reordered))),
     ("failed", |it| units::whole(it.delivery.failed as f64)),
     ("delivered", |it| units::bytes(it.delivery.delivered_bytes as f64)),
 ];

@@ -36,7 +36,8 @@ fn figures(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
         let times = [ack.p50, ack.p99, ack.p99_9, end_to_end, target.broker_cpu_us_per_record];
         let mut cells = vec![view.label(), units::whole(target.throughput_records_per_s)];
         cells.extend(times.map(|it| units::or_missing(it, units::duration)));
-        cells.push(format!("{} / {}", target.delivery.lost, target.delivery.duplicated));
+        let counts = [target.delivery.lost, target.delivery.duplicated];
+        cells.push(counts.map(|it| units::checked(target.checked(it))).join(" / "));
         cells
     };
     let titles = [

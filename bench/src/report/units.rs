@@ -77,6 +77,11 @@ fn scaled(value: f64, units: &[(f64, &str)]) -> String {
     format!("{}{GAP}{unit}", number(value / size))
 }
 
+/// A count of the delivery check, which is `None` if records were not read.
+pub(crate) fn checked(count: Option<f64>) -> String {
+    count.map_or_else(|| "unknown".to_owned(), whole)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

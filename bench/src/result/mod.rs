@@ -179,6 +179,9 @@ pub struct TargetFigures {
     pub stages: Stages,
     /// What became of each record.
     pub delivery: Delivery,
+    /// Acknowledged records that were not read and are not known to be lost, including the warm-up.
+    #[serde(default)]
+    pub unread_records: u64,
     /// CPU time of the broker's processes for each acknowledged record; `None` where it cannot be
     /// seen from here.
     pub broker_cpu_us_per_record: Option<f64>,
@@ -249,6 +252,11 @@ pub struct TargetFigures {
 }
 
 impl TargetFigures {
+    /// A `count` of lost, duplicated or reordered records. Zero is known only if all were read.
+    pub(crate) fn checked(&self, count: u64) -> Option<f64> {
+        (count > 0 || self.unread_records == 0).then_some(count as f64)
+    }
+
     /// The same as the point with these `settings`, if there are any. A point keeps only the curves
     /// that a report draws, and the logs have the others.
     pub(crate) fn at_point(mut self, settings: &[String]) -> Self {

@@ -10,7 +10,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{driver::Arrival, layout::topic_of};
+use super::driver::Arrival;
 use crate::{
     delivery::{Ledger, Received},
     latency::Distribution,
@@ -26,6 +26,8 @@ pub struct Read {
     pub latency: Distribution,
     /// Which records.
     pub received: Received,
+    /// The records in the topic that the subscription has not reached.
+    pub unread: Ledger,
     /// Bytes of the values of those that count.
     pub bytes: u64,
     /// When the last new record came.
@@ -68,11 +70,7 @@ impl Read {
         records: &Records,
         ledger: &Mutex<Ledger>,
     ) -> usize {
-        let is_sound = |it: &&Arrival| {
-            it.bytes == records.value(it.stamp).len()
-                && it.key == records.key(it.stamp)
-                && it.topic as u64 == topic_of(it.stamp, scenario)
-        };
+        let is_sound = |it: &&Arrival| it.is_intact(scenario, records);
         let mut sound: Vec<_> = arrivals.iter().filter(is_sound).map(|it| (it, false)).collect();
         let mut ledger = ledger.lock().unwrap_or_else(PoisonError::into_inner);
         for (arrival, is_new) in &mut sound {

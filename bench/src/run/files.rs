@@ -10,7 +10,7 @@ use std::{
 
 use millrace_net::client::murmur2::murmur2;
 
-use super::{measurement::Measurement, read_back, summary};
+use super::{measurement::Measurement, read_back, summary, verdict};
 use crate::{
     latency::{Distribution, Interval, write_log},
     report,
@@ -83,6 +83,7 @@ impl Recorded {
             );
         }
         notices.extend(loads.first().into_iter().flat_map(|it| it.notices.clone()));
+        notices.extend(loads.iter().find_map(|it| verdict::unread(it, &verdict::fate(it))));
         if loads.iter().any(|load| load.loss.is_some()) {
             notices.push(
                 "the last load was not checked for lost records; of a lost worker it has only the \

@@ -80,8 +80,7 @@ impl Runner<'_> {
         let result = summary::target(&self.targets[at].name, scenario, &loads);
         let latency_us = microseconds(loads[0].acks.times.ack.at(goal.percentile / 100.0));
         let holds = result.valid && latency_us <= goal.max_latency_ms * 1e3;
-        let fate = verdict::fate(&loads[0]);
-        if fate.delivery.lost + fate.lost_in_warmup > 0 || loads[0].handed.refused.is_some() {
+        if verdict::may_have_lost_records(&loads[0]) || loads[0].handed.refused.is_some() {
             found.invalidate(&result);
         }
         let miss = (!holds).then(|| result.invalid_reason.as_ref().unwrap_or(&result.note).clone());

@@ -26,12 +26,14 @@ use super::{
     producers::Handed,
     read_back::BatchSample,
     stalls::Stalls,
+    unread,
 };
 pub(crate) use crate::hosts::interrupted;
 use crate::{
     accounting::{Sample, process::Usage, prometheus::Metrics},
     broker,
     cleanup::{Cleaner, Temporaries},
+    delivery::Ledger,
     recording::Acknowledgements,
     scenario::{Timetable, Workload},
     security,
@@ -45,8 +47,12 @@ const LEAD: Duration = Duration::from_millis(100);
 /// The polling interval near the end of a load.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// If no record arrives for this long, the remaining records count as lost.
+/// If no record arrives for this long, the remaining records are looked up in the topic.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Without `acks=all`, a slow follower hides acknowledged records from all readers until it leaves
+/// the ISR. That takes up to 1.5 times the default `replica.lag.time.max.ms`.
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// After a signal, the producers and then the consumers get this long to finish. Together that is
 /// less than the ten seconds after which a container is killed.
@@ -101,6 +107,8 @@ pub struct Measurement {
     /// Whether a signal ended the read of the records, so that unread ones are not known to be
     /// lost.
     pub is_unchecked: bool,
+    /// Why the topic could not be searched for the records that the consumers lack.
+    pub search_error: Option<String>,
     /// The host's own stalls.
     pub stalls: Stalls,
     /// Some of the batches that the broker stored.
@@ -122,11 +130,22 @@ impl Measurement {
         Self { loss: Some(loss), cut_at: Some(end), is_unchecked: true, backlog: None, ..self }
     }
 
+    /// The records that are not known to be lost for the subscription that got `read`.
+    pub fn not_lost(&self, read: &Read) -> Ledger {
+        if self.is_unchecked || self.search_error.is_some() {
+            return self.acks.ledger.clone();
+        }
+        let mut found = read.unread.clone();
+        found.merge(&read.received.ledger);
+        found
+    }
+
     /// Whether every client worked until the end.
     pub fn is_whole(&self) -> bool {
         self.cut_at.is_none()
             && self.handed.refused.is_none()
             && self.faults.failure.is_none()
+            && self.search_error.is_none()
             && self.read.iter().all(|it| it.failure.is_none())
     }
 }
@@ -312,11 +331,12 @@ pub fn load(
         let after = hosts.backlog_counters(status(client_sets)?.usage);
         seen.backlog = Some(BacklogRead { began, before, after });
     }
-    let seen = gather(job, client_sets, Measurement { hosts: hosts.finish(), ..seen })?;
-    Ok(match loss() {
-        Some(loss) => seen.after_loss(loss, &job.scenario),
-        None => seen,
-    })
+    let mut seen = gather(job, client_sets, Measurement { hosts: hosts.finish(), ..seen })?;
+    if let Some(loss) = loss() {
+        return Ok(seen.after_loss(loss, &job.scenario));
+    }
+    unread::find(job, &mut seen, told);
+    Ok(seen)
 }
 
 /// Waits until the consumers have joined their groups. One that fails meanwhile ends the load.
@@ -444,16 +464,21 @@ fn await_readers(
 ) -> Result<()> {
     client_sets.iter_mut().try_for_each(|client_set| client_set.read())?;
 
-    let limit = DELIVERY_TIMEOUT + Duration::from_micros(job.scenario.consumer_work_us) * 2;
+    let mut limit = DELIVERY_TIMEOUT + Duration::from_micros(job.scenario.consumer_work_us) * 2;
+    if matches!(&*job.scenario.acks, "0" | "1") && job.scenario.replication_factor != 1 {
+        limit += REPLICATION_TIMEOUT;
+    }
     let (began, before) = (Instant::now(), status(client_sets)?.delivered);
     let (mut last, mut since, mut deadline) = (0, began, None);
-    while since.elapsed() < limit {
+    loop {
         let Status { acknowledged, delivered, is_reading, .. } = status(client_sets)?;
         if delivered >= acknowledged * job.subscriptions() as u64 || !is_reading {
             break;
         }
         if delivered > last {
             (last, since) = (delivered, Instant::now());
+        } else if since.elapsed() >= limit {
+            break;
         }
         // The progress shows the rate of the read, once the consumers have had a second.
         let rate = delivered.saturating_sub(before).checked_div(began.elapsed().as_secs());

@@ -32,6 +32,7 @@ mod stalls;
 mod summary;
 mod sustain;
 mod tune;
+mod unread;
 mod verdict;
 mod worker;
 

@@ -96,6 +96,7 @@ fn observed(loads: &[Measurement], scenario: &Workload) -> TargetFigures {
     TargetFigures {
         batches_per_request: requests(loads).batches_per_request(),
         throttling: requests(loads).throttling(),
+        unread_records: loads.iter().map(|load| verdict::fate(load).unread).sum(),
         backlog: backlog(loads, scenario),
         topic: loads.first().map(|load| load.topic.facts.clone()).unwrap_or_default(),
         stored_batches: BatchSample::figures(loads.iter().map(|load| &load.batches)),

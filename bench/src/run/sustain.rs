@@ -53,10 +53,9 @@ impl Measured {
 
     /// Whether something went wrong that a lower rate must not hide.
     fn has_lost_records(&self) -> bool {
-        self.loads.iter().any(|load| {
-            let fate = verdict::fate(load);
-            fate.delivery.lost + fate.lost_in_warmup > 0 || load.handed.refused.is_some()
-        })
+        self.loads
+            .iter()
+            .any(|load| verdict::may_have_lost_records(load) || load.handed.refused.is_some())
     }
 
     /// The same with the outcome of the search in its note, or as the reason why it is invalid.

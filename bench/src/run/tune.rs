@@ -441,8 +441,7 @@ fn trend(scenario: &Workload, load: &Measurement) -> Trend {
 
 /// Settings that miss the schedule are a finding. Only a lost acknowledged record is a fault.
 fn note(point: &TargetFigures, scenario: &Workload, loads: &[Measurement], found: &mut Recorded) {
-    let mut fates = loads.iter().map(verdict::fate);
-    if scenario.acks != "0" && fates.any(|it| it.delivery.lost + it.lost_in_warmup > 0) {
+    if scenario.acks != "0" && loads.iter().any(verdict::may_have_lost_records) {
         found.invalidate(point);
     }
     if matches!(point.phase, Some(Phase::Confirmation | Phase::Continuous)) {

@@ -2,6 +2,7 @@
 
 use crate::{
     arrivals::{LATE_AFTER, LATE_SHARE_MAX},
+    delivery::Ledger,
     result::Delivery,
     scenario::{Mode, Workload},
 };
@@ -15,6 +16,15 @@ pub struct DeliveryCheck {
     pub delivery: Delivery,
     /// Records of the warm-up that were lost.
     pub lost_in_warmup: u64,
+    /// Acknowledged records that were not read and are not known to be lost, with the warm-up.
+    pub unread: u64,
+}
+
+/// Whether records were lost, or are missing from a topic that cannot be read. A search must not
+/// hide that by trying another load.
+pub fn may_have_lost_records(load: &Measurement) -> bool {
+    let fate = fate(load);
+    fate.delivery.lost + fate.lost_in_warmup > 0 || load.search_error.is_some()
 }
 
 /// Counts what became of each record; every subscription is to get them all.
@@ -26,15 +36,18 @@ pub fn fate(load: &Measurement) -> DeliveryCheck {
     delivery.acknowledged = acks.times.ack.count();
     delivery.failed = acks.failed;
     for read in &load.read {
-        let missing = |first| {
-            if load.is_unchecked { 0 } else { acks.ledger.missing_in(&read.received.ledger, first) }
-        };
+        let not_lost = load.not_lost(read);
+        let missing = |first| acks.ledger.missing_in(&not_lost, first);
         let lost = missing(&first[..]);
         delivery.lost += lost;
         delivery.delivered_bytes += read.bytes;
         delivery.duplicated += read.received.duplicated;
         delivery.reordered += read.received.reordered;
         fate.lost_in_warmup += missing(&[]) - lost;
+        fate.unread += acks.ledger.missing_in(&read.received.ledger, &[]) - missing(&[]);
+    }
+    if load.read.is_empty() {
+        fate.unread = acks.ledger.missing_in(&Ledger::default(), &[]);
     }
     fate
 }
@@ -74,7 +87,19 @@ pub fn broken(load: &Measurement, fate: &DeliveryCheck) -> Option<String> {
             "{count} acknowledged warm-up records never reached a consumer and count as lost"
         ));
     }
-    (fate.delivery.acknowledged == 0).then(|| "no record was measured".to_owned())
+    let is_empty = fate.delivery.acknowledged == 0;
+    unread(load, fate).or_else(|| is_empty.then(|| "no record was measured".to_owned()))
+}
+
+/// Describes the unread records, if the consumers should have read them.
+pub fn unread(load: &Measurement, fate: &DeliveryCheck) -> Option<String> {
+    let count =
+        Some(fate.unread).filter(|it| *it > 0 && !load.is_unchecked && !load.read.is_empty())?;
+    let finding = match &load.search_error {
+        Some(error) => format!("the topic cannot be checked for them: {error}"),
+        None => "they are in the topic, so check the consumers and the brokers' load".to_owned(),
+    };
+    Some(format!("the consumers did not read {count} acknowledged records; {finding}"))
 }
 
 /// Why the schedule was not held, or `None` when it was.

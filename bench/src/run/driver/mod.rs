@@ -12,16 +12,23 @@ mod transactional;
 
 use std::{sync::Arc, time::Duration};
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_net::client::{
+    consumer::RecordView,
+    error::{ClientError, Result},
+};
 pub use process::{Process, Processes, build, unavailable};
 pub use settings::producer_settings;
 
 use super::{
     job::{Clock, Job},
-    layout::TopicPart,
+    layout::{TopicPart, topic_of},
     producers::Share,
 };
-use crate::{payload::Stamp, records::Records, scenario::Driver};
+use crate::{
+    payload::Stamp,
+    records::Records,
+    scenario::{Driver, Workload},
+};
 
 /// What a client of a load is made from.
 #[derive(Clone, Copy)]
@@ -68,6 +75,28 @@ pub struct Arrival {
     pub readable: Option<Duration>,
     /// When the application had it.
     pub delivered: Duration,
+}
+
+impl Arrival {
+    /// `record` without its times, if it belongs to `run`.
+    pub fn of(run: u32, topic: usize, record: &RecordView<'_>) -> Option<Self> {
+        Some(Self {
+            topic,
+            partition: record.partition,
+            stamp: Stamp::find(run, record)?,
+            key: record.key.and_then(|key| key.try_into().ok()).map(u64::from_be_bytes),
+            bytes: record.value.unwrap_or_default().len(),
+            readable: None,
+            delivered: Duration::ZERO,
+        })
+    }
+
+    /// Whether it has the topic, the key and the length that it was sent with.
+    pub fn is_intact(&self, scenario: &Workload, records: &Records) -> bool {
+        self.bytes == records.value(self.stamp).len()
+            && self.key == records.key(self.stamp)
+            && self.topic as u64 == topic_of(self.stamp, scenario)
+    }
 }
 
 /// The cause, if `error` says that `driver` could not be built or started. A worker sends only the

@@ -219,15 +219,10 @@ impl Consuming for Reader {
         let Some(consumer) = &mut self.consumer else { return Ok(()) };
         consumer.poll_each(POLL, &mut |record| {
             let Some(&(topic, first)) = self.topics.get(record.topic) else { return };
-            let value = record.value.unwrap_or_default();
-            arrivals.extend(Stamp::find(self.run, record).map(|stamp| Arrival {
-                topic,
+            arrivals.extend(Arrival::of(self.run, topic, record).map(|it| Arrival {
                 partition: first + record.partition,
-                stamp,
-                key: record.key.and_then(|key| key.try_into().ok()).map(u64::from_be_bytes),
-                bytes: value.len(),
-                readable: None,
                 delivered: if self.times_each_record { clock.now() } else { Duration::ZERO },
+                ..it
             }));
         })?;
         let readable = Some(clock.at(consumer.readable_at()));

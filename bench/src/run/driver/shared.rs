@@ -4,7 +4,6 @@ use millrace_net::client::{error::Result, share::ShareConsumer};
 
 use super::{Arrival, Consuming, native::POLL};
 use crate::{
-    payload::Stamp,
     queue,
     run::{
         groups,
@@ -33,16 +32,8 @@ impl Member {
 impl Consuming for Member {
     fn poll(&mut self, clock: Clock, arrivals: &mut Vec<Arrival>) -> Result<()> {
         queue::accept_next(&mut self.consumer, POLL, &mut |record| {
-            let value = record.value.unwrap_or_default();
-            arrivals.extend(Stamp::find(self.run, record).map(|stamp| Arrival {
-                topic: 0,
-                partition: record.partition,
-                stamp,
-                key: record.key.and_then(|key| key.try_into().ok()).map(u64::from_be_bytes),
-                bytes: value.len(),
-                readable: None,
-                delivered: clock.now(),
-            }));
+            let arrival = Arrival::of(self.run, 0, record);
+            arrivals.extend(arrival.map(|it| Arrival { delivered: clock.now(), ..it }));
         })?;
         Ok(())
     }

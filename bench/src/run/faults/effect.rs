@@ -88,7 +88,7 @@ fn delivery(
     let count = |tally: &Tally| tally.within(span);
     FaultDelivery {
         acknowledged: missing_in(&Ledger::default()),
-        lost: received().filter(|_| !load.is_unchecked).map(|it| missing_in(&it.ledger)).sum(),
+        lost: load.read.iter().map(|it| missing_in(&load.not_lost(it))).sum(),
         duplicated: received().map(|it| count(&it.duplicated_by_time)).sum(),
         reordered: received().map(|it| count(&it.reordered_by_time)).sum(),
         failed: count(&load.handed.failed_by_time),

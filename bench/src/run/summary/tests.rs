@@ -116,6 +116,19 @@ fn a_single_loss_makes_a_result_invalid() {
 }
 
 #[test]
+fn an_unread_record_makes_a_result_invalid_but_is_not_lost() {
+    let last = 3 * RATE - 1;
+    let (mut stored, mut unknown) = (load(|it| it == last), load(|it| it == last));
+    stored.read[0].unread.insert(0, last.into());
+    unknown.search_error = Some("no broker".to_owned());
+    assert_eq!([&stored, &unknown].map(verdict::may_have_lost_records), [false, true]);
+    for load in [stored, unknown] {
+        let result = target("t", &scenario(), &[load]);
+        assert_eq!((result.valid, result.delivery.lost, result.unread_records), (false, 0, 1));
+    }
+}
+
+#[test]
 fn a_schedule_that_was_not_held_makes_a_result_invalid() {
     let late = |late, blocked| {
         let mut load = load(|_| false);
