@@ -76,14 +76,7 @@ fn batches_and_requests_are_within_a_tenth_of_the_real_clients() {
             });
             let line = format!("{client} {load}: native {native:.2?}, real {real:.2?}");
             println!("{line}");
-            // With a full buffer, Java's own batches per request vary by a quarter between runs.
-            let figures = if client == "java" && load.ends_with("256k") { 1 } else { 2 };
-            if native
-                .iter()
-                .zip(real)
-                .take(figures)
-                .any(|(native, real)| (native / real - 1.0).abs() > 0.1)
-            {
+            if native.iter().zip(real).any(|(native, real)| (native / real - 1.0).abs() > 0.1) {
                 misses.push(line);
             }
         }

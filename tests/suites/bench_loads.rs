@@ -7,8 +7,10 @@ use millrace_net::client::{
     admin::{Admin, NewTopic},
     config::ClientConfig,
 };
-use millrace_tests::cluster::eventually;
-use millrace_tests::command::{done, failed, run};
+use millrace_tests::{
+    cluster::eventually,
+    command::{done, failed, run},
+};
 
 use crate::bench_workloads::{Bench, assert_delivered};
 

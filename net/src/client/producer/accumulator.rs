@@ -127,6 +127,9 @@ pub struct Accumulator<O = Callback> {
     records: usize,
     /// Whether a record waits for memory.
     is_exhausted: bool,
+    /// Whether Java's sender thread would be running. A record that waits for memory does not wake
+    /// it, so a full buffer ends `linger.ms` only in a burst, or after a batch has become due.
+    is_sender_awake: bool,
     next_serial: u64,
     /// Open batches by serial: one, or the parts it was split into.
     incomplete: BTreeMap<u64, usize>,
@@ -161,6 +164,7 @@ impl<O> Accumulator<O> {
             used_bytes: 0,
             records: 0,
             is_exhausted: false,
+            is_sender_awake: false,
             next_serial: 0,
             incomplete: BTreeMap::new(),
             flushes_in_progress: 0,
@@ -204,6 +208,10 @@ impl<O> Accumulator<O> {
         Some(if due { next.created } else { next.created + self.linger })
     }
 
+    fn is_due(&self, slot: usize, now: Instant) -> bool {
+        self.sendable_at(slot).is_some_and(|at| at <= now)
+    }
+
     /// Place of the batch that is to be sent next, if one may be.
     fn next_of(&self, queue: &Queue<O>) -> Option<usize> {
         if self.strict_order && queue.in_flight > 0 {
@@ -230,7 +238,10 @@ impl<O> Accumulator<O> {
     /// Takes the first batch of each of `slots`, if any of them may be sent at `now`, up to one
     /// request's size; adds them to `out`. By librdkafka's rules, a request has one batch.
     pub fn drain(&mut self, now: Instant, slots: &[usize], out: &mut Vec<Batch<O>>) {
-        if !slots.iter().any(|&slot| self.sendable_at(slot).is_some_and(|at| at <= now)) {
+        if self.is_exhausted && !self.is_sender_awake {
+            self.is_sender_awake = (0..self.queues.len()).any(|slot| self.is_due(slot, now));
+        }
+        if !slots.iter().any(|&slot| self.is_due(slot, now)) {
             return;
         }
         let (mut size, takes_one) = (0, self.batching.is_librdkafka());

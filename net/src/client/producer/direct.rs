@@ -255,6 +255,7 @@ impl<T> DirectProducer<T> {
         if now >= self.upkeep_at {
             self.keep_up(now);
         }
+        self.state.queues.note_pause(until.saturating_duration_since(now));
         let next = (0..self.leaders.len()).filter_map(|at| self.send_due(self.leaders[at], now));
         let until = next.fold(until, Instant::min).min(self.upkeep_at);
         // Results that are known already do not wait for more.

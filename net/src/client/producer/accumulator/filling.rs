@@ -1,6 +1,6 @@
 //! Adding records to batches: when a batch is full, and how much of `buffer.memory` it takes.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use millrace_engine::batch::{BatchBuilder, Codec, NewRecord};
 
@@ -17,6 +17,9 @@ const LIBRDKAFKA_MARGIN_BYTES: usize = 100;
 /// Java compresses records as they arrive, but here they wait uncompressed. They may take this
 /// many times `buffer.memory`.
 const UNCOMPRESSED_FACTOR_MAX: usize = 4;
+
+/// About how long Java's sender thread takes to wake up, check the batches and sleep again.
+const SENDER_PASS: Duration = Duration::from_micros(50);
 
 impl<O> Accumulator<O> {
     /// Adds a record to a partition at `now`, and takes `owner` if the record is queued.
@@ -68,6 +71,7 @@ impl<O> Accumulator<O> {
             || matches!(self.batching, Batching::Librdkafka { batch_records, .. }
                 if batch.pending.len() >= batch_records);
         batch.closed = is_full.then_some(now);
+        self.is_sender_awake |= is_new || is_full;
         Ok(Added::Waiting { wake: is_new || is_full })
     }
 
@@ -143,11 +147,16 @@ impl<O> Accumulator<O> {
         }
     }
 
+    /// Notes that the caller has no record to add for the time of `pause`.
+    pub(crate) fn note_pause(&mut self, pause: Duration) {
+        self.is_sender_awake &= self.is_exhausted || pause < SENDER_PASS;
+    }
+
     /// Whether batches ignore `linger.ms` because `buffer.memory` is used up.
     pub(super) fn is_crowded(&self) -> bool {
         match self.batching {
             Batching::Native => self.used_bytes + self.batch_size > self.memory_bytes,
-            Batching::Java => self.is_exhausted,
+            Batching::Java => self.is_exhausted && self.is_sender_awake,
             Batching::Librdkafka { .. } => false,
         }
     }
@@ -163,8 +172,6 @@ pub(crate) struct Sticky {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::client::config::ProducerConfig;
 
@@ -206,6 +213,16 @@ mod tests {
         assert!(request(&mut queues, now).is_empty());
         assert!(!add(&mut queues, now, 3));
         assert_eq!(request(&mut queues, now), [1; 3]);
+    }
+
+    #[test]
+    fn a_record_that_waits_after_a_pause_does_not_wake_javas_sender() {
+        let (mut queues, now) = (queues(Batching::Java), Instant::now());
+        assert!((0..3).all(|slot| add(&mut queues, now, slot)));
+        queues.note_pause(SENDER_PASS);
+        assert!(!add(&mut queues, now, 3));
+        let due = now + queues.linger;
+        assert_eq!([now, due].map(|at| request(&mut queues, at)), [vec![], vec![1; 3]]);
     }
 
     #[test]
