@@ -103,7 +103,7 @@ start_nodes() {
   for ((node = 1; node <= ${#parents[@]}; node++)); do wait_for_kafka "$1-$node"; done
   wait_for "$1-1" "$millrace" topics create all --replication-factor ${#parents[@]} \
     --validate-only -b "${address[$1-1]}"
-  preheat "$1-1" --replication-factor ${#parents[@]}
+  preheat "$1-1" --acks 1 --consumers 0 --subscriptions 0 --replication-factor ${#parents[@]}
 }
 
 # Removes all brokers except the single Kafka.
@@ -243,6 +243,7 @@ reassign() {
 run_catchup() {
   produce "$1-1" catchup-alone "${light[@]}"
   reassign "$1-1" '[1, 2]'
+  wait_for "$1-2" test -d "$work/$1-2/old-47"
   produce "$1-1" catchup "${light[@]}"
   reassign "$1-1" '[1]'
 }
