@@ -137,6 +137,7 @@ const HOMES: &[(&str, &[&str])] = &[
         "minreq",
         &[
             "bench/src/accounting/prometheus.rs",
+            "tests/suites/connection_tuning.rs",
             "tests/suites/fetch_watches/counters.rs",
             "tests/suites/monitoring/",
             "tests/suites/larger_hosts/counts.rs",
