@@ -277,6 +277,8 @@ row_compaction() { alternate "$runs" "${brokers[@]}" -- run_compaction; }
 # BROKER:SHARDS, or `kafka`.
 run_shards() {
   local shards=${1#*:} warmup=3
+  # Each shard first writes the zeros of its journal.
+  [ "$1" = kafka ] || warmup=$((3 + shards))
   start_single "${1%:*}"
   produce "${1%:*}" "shards-$shards" --partitions 48 --keys 10000 --rate 5000 --linger-ms 1
   remove_brokers
