@@ -8,6 +8,7 @@ mod compaction;
 mod log;
 mod mirror;
 mod placement;
+mod scheduler;
 mod share_groups;
 mod streams;
 mod tier;
@@ -19,7 +20,7 @@ pub use self::{
     acl::*, cluster::*, compaction::*, log::*, mirror::*, share_groups::*, streams::*,
     transactions::*,
 };
-pub(crate) use self::{placement::*, tier::*};
+pub(crate) use self::{placement::*, scheduler::*, tier::*};
 
 pub use crate::released::limits::*;
 

@@ -1,7 +1,7 @@
 //! The numbers that shards leave for the metrics, which any thread may read without waiting for a
 //! shard or a disk.
 
-use std::{path::Path, sync::Arc};
+use std::{path::Path, sync::Arc, time::Duration};
 
 pub use crate::io::meter::{Counter, Distribution, Histogram, turns::LongTurns};
 use crate::{
@@ -9,6 +9,7 @@ use crate::{
         self,
         health::DiskHealth,
         meter::{Meter, Reading},
+        scheduler::IoClass,
     },
     limits::FLUSH_BUDGET,
     notice,
@@ -55,6 +56,18 @@ impl DiskMetrics {
     #[must_use]
     pub fn value(&self, metric: &DiskMetric) -> f64 {
         (metric.value)(&self.meter.read(io::monotonic_ns()))
+    }
+
+    /// For each class of the disk's scheduler: its name, the requests of this shard, and how long
+    /// they have waited in all.
+    pub fn scheduler_waits(&self) -> impl Iterator<Item = (&'static str, (u64, Duration))> {
+        IoClass::NAMES.into_iter().enumerate().map(|(class, name)| (name, self.meter.waits(class)))
+    }
+
+    /// The bytes that the scheduler lets the disk have in flight, apart from commits.
+    #[must_use]
+    pub fn window_bytes(&self) -> u64 {
+        self.health.window_bytes()
     }
 
     fn label(&self) -> String {

@@ -14,6 +14,7 @@ use std::{
     },
 };
 
+use super::scheduler::Device;
 use crate::error::{Error, FlushFailed, Result};
 
 /// Whether a file system has failed, and why; clones share the answer.
@@ -24,6 +25,7 @@ pub struct DiskHealth {
     loss: Arc<OnceLock<String>>,
     /// The bytes that the logs of all shards are about to allocate.
     claimed_bytes: Arc<AtomicU64>,
+    device: Arc<Device>,
 }
 
 /// Disk space that a log is about to allocate. Drop it once the file system has counted it.
@@ -100,6 +102,16 @@ impl DiskHealth {
     #[must_use]
     pub fn is_failed(&self) -> bool {
         self.reason().is_some()
+    }
+
+    /// The scheduler of the file system's device.
+    pub(super) fn device(&self) -> Arc<Device> {
+        self.device.clone()
+    }
+
+    /// The bytes that the scheduler lets the device have in flight, apart from commits.
+    pub(crate) fn window_bytes(&self) -> u64 {
+        self.device.window_bytes()
     }
 
     /// Announces an allocation to the other shards. Also returns the sum of all claims.

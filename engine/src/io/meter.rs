@@ -35,6 +35,8 @@ pub(crate) struct Meter {
     unanswered_since_ns: AtomicU64,
     flush_durations: Histogram,
     writes: Writes<Counter>,
+    /// By class of the scheduler: the requests, and their waits in nanoseconds.
+    waits: [(Counter, Counter); 6],
 }
 
 /// What the logs have appended, and what that has cost the disk.
@@ -68,6 +70,17 @@ impl Meter {
     /// The durations of the flushes that have ended.
     pub(crate) fn flush_durations(&self) -> &Histogram {
         &self.flush_durations
+    }
+
+    /// Counts a request that the scheduler has let start.
+    pub(super) fn count_wait(&self, class: usize, waited_ns: u64) {
+        self.waits[class].0.add(1);
+        self.waits[class].1.add(waited_ns);
+    }
+
+    /// The scheduled requests of a class so far, and how long they have waited in all.
+    pub(crate) fn waits(&self, class: usize) -> (u64, Duration) {
+        (self.waits[class].0.get(), Duration::from_nanos(self.waits[class].1.get()))
     }
 
     /// A number that stays the same while changes are under way and none ends. `None` if idle.
@@ -129,6 +142,7 @@ impl Metering {
             unanswered_since_ns: AtomicU64::new(NEVER),
             flush_durations: Histogram::default(),
             writes: Writes::default(),
+            waits: Default::default(),
         });
         let monotonic_ns = Box::new(move || clock.monotonic_ns());
         Self {

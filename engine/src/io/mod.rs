@@ -30,6 +30,7 @@ mod race;
 pub mod rates;
 mod ring;
 pub mod runtime;
+pub(crate) mod scheduler;
 pub mod sticky;
 mod sys;
 pub mod topology;

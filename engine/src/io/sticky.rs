@@ -13,10 +13,11 @@ use std::{
 };
 
 use super::{
-    Disk, DiskFile, FlushScope, OpenMode, Space,
+    Clock, Disk, DiskFile, FlushScope, OpenMode, Space,
     buf::{IoRange, Slice},
     health::DiskHealth,
     meter::Metering,
+    scheduler::{Grant, IoClass, Request, Scheduler},
 };
 use crate::planted::{AnyBug, is_planted};
 
@@ -26,6 +27,7 @@ pub struct StickyDisk<D> {
     disk: D,
     health: DiskHealth,
     metering: Rc<Metering>,
+    scheduler: Rc<Scheduler>,
 }
 
 /// An open file of a [`StickyDisk`].
@@ -35,12 +37,21 @@ pub struct StickyFile<F> {
     path: Rc<Path>,
     health: DiskHealth,
     metering: Rc<Metering>,
+    scheduler: Rc<Scheduler>,
+    /// Without a class, reads and writes start at once.
+    class: Option<IoClass>,
 }
 
 impl<D: Disk> StickyDisk<D> {
     /// `disk` with the health of its file system, which all who write there share.
-    pub(crate) fn new(disk: D, health: DiskHealth, metering: Metering) -> Self {
-        Self { disk, health, metering: Rc::new(metering) }
+    pub(crate) fn new(disk: D, health: DiskHealth, clock: impl Clock + Clone + 'static) -> Self {
+        let metering = Rc::new(Metering::new(clock.clone()));
+        let scheduler = Rc::new(Scheduler::new(health.device(), metering.meter(), clock));
+        Self { disk, health, metering, scheduler }
+    }
+
+    pub(crate) fn scheduler(&self) -> &Scheduler {
+        &self.scheduler
     }
 
     /// What this shard waits for at the disk.
@@ -103,7 +114,8 @@ impl<D: Disk> Disk for StickyDisk<D> {
             }
         };
         let (health, metering) = (self.health.clone(), self.metering.clone());
-        Ok(StickyFile { file, path: path.into(), health, metering })
+        let scheduler = self.scheduler.clone();
+        Ok(StickyFile { file, path: path.into(), health, metering, scheduler, class: None })
     }
 
     fn list(&self, dir: &Path) -> impl Future<Output = io::Result<Vec<String>>> {
@@ -164,6 +176,15 @@ impl<D: Disk> Disk for StickyDisk<D> {
 }
 
 impl<F: DiskFile> StickyFile<F> {
+    /// A handle of this file whose reads and writes wait for the device's scheduler.
+    pub(crate) fn scheduled(&self, class: IoClass) -> Self {
+        Self { class: Some(class), ..self.clone() }
+    }
+
+    async fn admit(&self, request: impl FnOnce(IoClass) -> Request) -> Option<Grant> {
+        Some(Box::pin(self.scheduler.admit(request(self.class?))).await)
+    }
+
     /// Writes to a journal. These bytes are not counted as written, because their segments get
     /// them too. A write that `is_synced` is metered as a flush.
     pub(crate) async fn write_journal(
@@ -172,7 +193,7 @@ impl<F: DiskFile> StickyFile<F> {
         offset: u64,
         is_synced: bool,
     ) -> io::Result<()> {
-        let Self { file, path, health, metering } = self;
+        let Self { file, path, health, metering, .. } = self;
         if !is_synced {
             return change(health, metering, path, file.write_at(ranges, offset)).await;
         }
@@ -184,8 +205,11 @@ impl<F: DiskFile> StickyFile<F> {
 
 impl<F: DiskFile> DiskFile for StickyFile<F> {
     async fn write_at(&self, ranges: &[IoRange], offset: u64) -> io::Result<()> {
-        self.metering.count_written(ranges.iter().map(IoRange::len).sum());
-        change(&self.health, &self.metering, &self.path, self.file.write_at(ranges, offset)).await
+        let Self { file, path, health, metering, scheduler, .. } = self;
+        let bytes: usize = ranges.iter().map(IoRange::len).sum();
+        let grant = self.admit(|class| Request::write(class, bytes as u64)).await;
+        metering.count_written(bytes);
+        scheduler.run(grant, || change(health, metering, path, file.write_at(ranges, offset))).await
     }
 
     async fn allocate(&self, offset: u64, length: u64) -> io::Result<bool> {
@@ -193,13 +217,16 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
     }
 
     async fn write_zeros(&self, offset: u64, length: u64) -> io::Result<()> {
-        self.metering.writes().device_bytes.add(length);
-        change(&self.health, &self.metering, &self.path, self.file.write_zeros(offset, length))
-            .await
+        let Self { file, path, health, metering, scheduler, .. } = self;
+        let grant = self.admit(|class| Request::write(class, length)).await;
+        metering.writes().device_bytes.add(length);
+        let write = || change(health, metering, path, file.write_zeros(offset, length));
+        scheduler.run(grant, write).await
     }
 
-    fn read_at(&self, offset: u64, length: usize) -> impl Future<Output = io::Result<Slice>> {
-        self.file.read_at(offset, length)
+    async fn read_at(&self, offset: u64, length: usize) -> io::Result<Slice> {
+        let grant = self.admit(|class| Request::read(class, length)).await;
+        self.scheduler.run(grant, || self.file.read_at(offset, length)).await
     }
 
     async fn sync(&self) -> io::Result<()> {

@@ -49,9 +49,6 @@ pub const JOURNAL_RETRY_NS: u64 = 60_000_000_000;
 /// The zeros of a new journal are written in pieces of so many bytes.
 pub const JOURNAL_FILL_BYTES: u64 = 256 << 10;
 
-/// The pause between two of these pieces.
-pub const JOURNAL_FILL_PAUSE: Duration = Duration::from_millis(1);
-
 /// The largest record of a journal, in bytes. Larger appends go to their segments.
 pub const JOURNAL_RECORD_BYTES: usize = 1 << 20;
 
@@ -61,10 +58,7 @@ pub const JOURNAL_GROUP_BYTES: u64 = 256 << 10;
 /// No commit waits for a producer whose batches are smaller than so many bytes.
 pub const JOURNAL_SMALL_ENTRY_BYTES: u64 = 8 << 10;
 
-/// An urgent checkpoint of a journal writes its logs in at most so many steps, one after the other.
-pub const JOURNAL_CHECKPOINT_STEPS: usize = 64;
-
-/// Any other checkpoint fsyncs about so many logs together.
+/// A checkpoint that nothing waits for fsyncs about so many logs together.
 pub(crate) const JOURNAL_CHECKPOINT_SYNCS_AT_ONCE: usize = 8;
 
 /// Recovery tells a flipped bit from a torn write in batches of up to so many bytes.
@@ -120,9 +114,9 @@ pub const JOURNAL_REPLAYS_AT_ONCE: usize = 64;
 pub const COMMIT_DELAY_FACTOR: u64 = 3;
 
 /// The commit delay ends at most this many nanoseconds after that write started.
-pub const COMMIT_DELAY_MAX_NS: u64 = 800_000;
+pub const COMMIT_DELAY_MAX_NS: u64 = 500_000;
 
-/// No commit is delayed below this rate, at which about eight records arrive in the longest delay.
+/// No commit is delayed below this rate, at which about five records arrive in the longest delay.
 pub(crate) const COMMIT_DELAY_FROM_RECORDS_PER_S: f64 = 10_000.0;
 
 /// The throughput with the commit delay counts so many times, because the delay saves CPU.
@@ -242,10 +236,6 @@ pub const SMALL_FILE_CAP_BYTES: u64 = 64 << 20;
 /// Memory of the indexes of sealed segments that one volume caches, in bytes.
 pub const INDEX_CACHE_BYTES: usize = 32 << 20;
 
-/// Pause before each piece of [`READ_CHUNK_BYTES`] that is read to make a corrupt index file again,
-/// in milliseconds: 64 MB a second at most, which leaves most of any disk to others.
-pub const REINDEX_PAUSE_MS: u64 = 4;
-
 /// Files of sealed segments that one volume keeps open for readers.
 pub const OPEN_SEALED_FILES: usize = 256;
 
@@ -296,7 +286,7 @@ pub(crate) const OVERDRAFT_TAIL_SHARE: usize = 4;
 /// The wakers that an event keeps for dropped waits, beyond one for each wait in progress.
 pub(crate) const ABANDONED_WAKERS: usize = 64;
 
-/// Bytes read ahead for one reader from disk, below which more are read: Kafka's default of
+/// The most that is read ahead for a reader that has not had to wait: Kafka's default of
 /// `max.partition.fetch.bytes`, and what is cut off at its end.
 pub const READ_AHEAD_WINDOW_BYTES: usize = (1 << 20) + READ_CHUNK_BYTES;
 
@@ -307,7 +297,7 @@ pub const READ_AHEAD_STREAMS: usize = 256;
 pub const READ_AHEAD_BUDGET_SHARE: usize = 4;
 
 /// Silence of a reader from disk after which what was read ahead for it goes, in milliseconds.
-pub const READ_AHEAD_IDLE_MS: u64 = 2_000;
+pub const READ_AHEAD_IDLE_MS: u64 = 10_000;
 
 /// A cold read loads at least this much, because a smaller request is no cheaper for the disk.
 pub(crate) const SMALL_READ_BYTES: usize = 16 << 10;

@@ -145,6 +145,19 @@ impl<E: Env> Log<E> {
         read::read_tail(&self.shared, from, max_bytes, up_to)
     }
 
+    /// Declares that no acknowledgement waits for this replica until it has the records before
+    /// `end`. Their writes take only what commits leave of the disk. Offset 0 takes that back.
+    pub(crate) fn catch_up_to(&self, end: Offset) {
+        if self.shared.state.borrow_mut().writer.catch_up_to(end) {
+            self.shared.changed.notify();
+        }
+    }
+
+    /// Reads ahead for a sequential reader at `from` whose response had no room for this log.
+    pub(crate) fn expect_read(&self, from: Offset) {
+        read::prefetch::expect(&self.shared, from);
+    }
+
     /// Reads from disk what [`Log::read`] said is [`Read::Cold`]; empty when a gap in the offsets
     /// leaves nothing before `up_to`, and when memory is short.
     ///

@@ -5,7 +5,7 @@ use std::{rc::Rc, time::Duration};
 use crate::{
     batch::{EndMarker, HEADER_BYTES, Header, TimestampedOffset},
     error::{Error, Kind, Result},
-    io::{Env, buf::Chain},
+    io::{Env, buf::Chain, scheduler::IoClass},
     limits::GROUP_LOAD_PAUSE_MS,
     log::{
         format::snapshot,
@@ -99,7 +99,7 @@ impl<E: Env> Log<E> {
                 }
                 Read::Cold(cold) => cold,
             };
-            match self.read_cold_or_retry(cold).await {
+            match self.read_cold_or_retry(cold.in_class(IoClass::Background)).await {
                 Err(error) if error.kind() == Kind::Retry => {
                     self.shared.env.sleep(Duration::from_millis(GROUP_LOAD_PAUSE_MS)).await;
                 }

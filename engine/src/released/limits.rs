@@ -151,3 +151,15 @@ pub const PREPARE_STEP_FLUSHES: u64 = limits::PREALLOCATE_STEP_FLUSHES;
 /// Unused: a shard remembers the refused batches of all its partitions together.
 #[deprecated(note = "no code uses this limit")]
 pub const REFUSED_PRODUCERS_KEPT: usize = 1_000;
+
+/// The former pause between two pieces of a new journal's zeros.
+#[deprecated(note = "the device's scheduler paces this work")]
+pub const JOURNAL_FILL_PAUSE: Duration = Duration::from_millis(1);
+
+/// The former number of steps of an urgent checkpoint.
+#[deprecated(note = "the device's scheduler paces this work")]
+pub const JOURNAL_CHECKPOINT_STEPS: usize = 64;
+
+/// The former pause between two reads for a new index file, in milliseconds.
+#[deprecated(note = "the device's scheduler paces this work")]
+pub const REINDEX_PAUSE_MS: u64 = 4;

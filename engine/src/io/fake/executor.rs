@@ -283,6 +283,12 @@ impl Sim {
         self.world.operations.borrow_mut().extend(held);
     }
 
+    /// Completes the operations under way, and runs no task.
+    #[cfg(test)]
+    pub(crate) fn complete_operations(&self) {
+        self.world.operations.take().into_iter().for_each(|operation| operation());
+    }
+
     /// Runs `future` to its end, with all other tasks, time passing as needed.
     ///
     /// Panics when it can never end.

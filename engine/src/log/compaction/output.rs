@@ -5,7 +5,7 @@ use std::{io, path::PathBuf, rc::Rc};
 
 use super::{Halt, piece::Cleaned};
 use crate::{
-    io::{Disk, DiskFile, Env, OpenMode, buf::TailBuf},
+    io::{Disk, DiskFile, Env, OpenMode, buf::TailBuf, scheduler::IoClass},
     limits::{CLEAN_BUFFER_BYTES, DIRECT_ALIGNMENT_BYTES},
     log::{
         format::{
@@ -96,7 +96,7 @@ impl<E: Env> Output<E> {
         if length > 0 {
             self.buffer.zero_to_alignment();
             let range = self.buffer.io_range(0..length.next_multiple_of(DIRECT_ALIGNMENT_BYTES));
-            self.file.write_at(&[range], self.at).await?;
+            self.file.scheduled(IoClass::Background).write_at(&[range], self.at).await?;
             self.at += length as u64;
             self.buffer.clear();
         }

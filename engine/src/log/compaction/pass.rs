@@ -138,7 +138,7 @@ impl<E: Env> Pass<'_, E> {
                     assert!(end >= taken.end, "learning goes on where it ended");
                     Ok(KeyScan { end, stop, ..taken })
                 });
-                *scan = source.read_during(work).await.map_err(Halt::Unreadable)?;
+                *scan = work.await.map_err(Halt::Unreadable)?;
                 if scan.stop.is_some() {
                     return Ok(());
                 }
@@ -164,7 +164,7 @@ impl<E: Env> Pass<'_, E> {
                     piece::scan_transactions(&mut outcomes, &piece, from).map(|()| outcomes)
                 };
                 let work = self.shared.env.run_long(work);
-                outcomes = source.read_during(work).await.map_err(Halt::Unreadable)?;
+                outcomes = work.await.map_err(Halt::Unreadable)?;
                 self.throttle(bytes).await?;
             }
         }
@@ -244,7 +244,7 @@ impl<E: Env> Pass<'_, E> {
         while source.end() < rules.end
             && let Some(piece) = source.next().await?
         {
-            let cleaned = source.read_during(self.clean_piece(piece, rules, input.end)).await?;
+            let cleaned = self.clean_piece(piece, rules, input.end).await?;
             let changed = cleaned.changed;
             free(&self.shared.env, cleaned).await;
             if changed {
@@ -270,7 +270,7 @@ impl<E: Env> Pass<'_, E> {
             let mut source = Source::open(self.shared, *input).await?;
             while let Some(piece) = source.next().await? {
                 let work = join(output.write(&unwritten), self.clean_piece(piece, rules, end));
-                let (written, cleaned) = source.read_during(work).await;
+                let (written, cleaned) = work.await;
                 written?;
                 free(&self.shared.env, std::mem::replace(&mut unwritten, cleaned?)).await;
                 self.throttle(unwritten.bytes.len()).await?;

@@ -1,24 +1,23 @@
 //! Reads a sealed segment for compaction, in pieces of whole batches. It waits while the shard is
 //! short of buffers.
 //!
-//! It holds at most one incomplete batch and two chunks of the file.
+//! It holds at most one incomplete batch, one chunk of the file, and what it reads ahead.
 
 use std::{io, rc::Rc, time::Duration};
-
-use futures_util::future::join;
 
 use super::{Halt, plan::InputSegment};
 use crate::{
     batch::Header,
     error::Error,
-    io::{Disk, DiskFile, Env, OpenMode, buf::Slice},
-    limits::{CLEAN_MEMORY_PAUSE_MS, CLEAN_PIECE_BYTES, FRAME_CAP_BYTES},
+    io::{Disk, DiskFile, Env, OpenMode, buf::Slice, scheduler::IoClass},
+    limits::{CLEAN_MEMORY_PAUSE_MS, CLEAN_PIECE_BYTES, CLEAN_READ_AHEAD_BYTES, FRAME_CAP_BYTES},
     log::{
         format::{
             in_memory,
             names::{LOG_SUFFIX, file_name},
         },
-        state::{FileOf, Shared},
+        read::parallel,
+        state::{FileOf, Shared, pieces::Pieces},
     },
     types::Offset,
 };
@@ -27,13 +26,13 @@ use crate::{
 pub(super) struct Source<'a, E: Env> {
     shared: &'a Rc<Shared<E>>,
     input: InputSegment,
-    file: FileOf<E>,
+    file: Rc<FileOf<E>>,
     /// The file position after `rest`.
     at: u64,
     /// The bytes that were read and are in no piece yet.
     rest: Vec<u8>,
-    /// The chunk at `at`, if it was read ahead.
-    ahead: Option<Result<Slice, Halt>>,
+    /// The reads from `at` on.
+    ahead: Pieces,
     /// The offset after the last piece.
     end: Offset,
 }
@@ -43,21 +42,26 @@ impl<'a, E: Env> Source<'a, E> {
     pub(super) async fn open(shared: &'a Rc<Shared<E>>, input: InputSegment) -> Result<Self, Halt> {
         let path = shared.dir.join(file_name(input.base, LOG_SUFFIX));
         let opened = shared.disk().open(&path, OpenMode::Read).await;
-        let file = opened.map_err(|error| halt_of(shared, input, error))?;
+        let file = Rc::new(opened.map_err(|error| halt_of(shared, input, error))?);
         if !input.is_current(&shared.state.borrow()) {
             return Err(Halt::Over);
         }
-        Ok(Self { shared, input, file, at: 0, rest: Vec::new(), ahead: None, end: input.base })
+        Ok(Self {
+            shared,
+            input,
+            file,
+            at: 0,
+            rest: Vec::new(),
+            ahead: Pieces::default(),
+            end: input.base,
+        })
     }
 
     /// The batches that end in the next chunk in which any ends. `None` at the end of the segment.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<u8>>, Halt> {
         let (mut whole, mut end) = (0, self.end);
         while whole == 0 && self.at < self.input.size {
-            let chunk = match self.ahead.take() {
-                Some(chunk) => chunk?,
-                None => self.read_chunk().await?,
-            };
+            let chunk = self.next_chunk().await?;
             self.at += chunk.len() as u64;
             assert!(self.at <= self.input.size, "a read ends within the segment");
             self.rest.extend_from_slice(&chunk);
@@ -74,14 +78,17 @@ impl<'a, E: Env> Source<'a, E> {
         Ok((!piece.is_empty()).then_some(piece))
     }
 
-    /// Awaits `work`, and reads the next chunk meanwhile.
-    pub(super) async fn read_during<T>(&mut self, work: impl Future<Output = T>) -> T {
-        assert!(self.ahead.is_none(), "one chunk is read ahead per piece");
-        let has_more = self.at < self.input.size;
-        let read = async { if has_more { Some(self.read_chunk().await) } else { None } };
-        let (chunk, done) = join(read, work).await;
-        self.ahead = chunk;
-        done
+    /// Reads ahead by as much as it has read so far, because a pass may end after one piece.
+    async fn next_chunk(&mut self) -> Result<Slice, Halt> {
+        self.shared.check_may_compact()?;
+        let bytes = (self.at + 2 * CLEAN_PIECE_BYTES as u64).min(CLEAN_READ_AHEAD_BYTES as u64);
+        let wanted = self.at..self.input.size.min(self.at + bytes);
+        self.ahead.skip_to(self.at);
+        parallel::start(self.shared, &self.file, IoClass::Background, &mut self.ahead, wanted);
+        match self.ahead.take(self.at).await {
+            Some(chunk) => Ok(chunk),
+            None => self.read_chunk().await,
+        }
     }
 
     /// The offset after the last piece.
@@ -126,7 +133,8 @@ impl<'a, E: Env> Source<'a, E> {
         loop {
             self.shared.check_may_compact()?;
             if self.shared.pool.leaves_reserve(CLEAN_PIECE_BYTES) {
-                match self.file.read_at(self.at, left.min(CLEAN_PIECE_BYTES)).await {
+                let file = self.file.scheduled(IoClass::Background);
+                match file.read_at(self.at, left.min(CLEAN_PIECE_BYTES)).await {
                     Ok(bytes) if bytes.is_empty() => {
                         return Err(self.refuse("the file is truncated"));
                     }

@@ -9,7 +9,7 @@ use std::{io, rc::Rc, time::Duration};
 
 use crate::{
     error::{Error, Kind, Result},
-    io::{Env, rates::Traffic},
+    io::{Env, rates::Traffic, scheduler::IoClass},
     limits::{READ_CHUNK_BYTES, SHORTAGE_PAUSE_MS},
     log::{
         format::{
@@ -79,7 +79,8 @@ impl<E: Env> Scrub<'_, E> {
     async fn read(&mut self, file: &FileOf<E>) -> io::Result<()> {
         let SealRecord { base, end, size, .. } = self.record;
         let dense_from = DenseFrom(self.shared.state.borrow().dense_from);
-        let mut scanner = Scanner::new(file.clone(), size, base, dense_from).up_to(Some(end));
+        let mut scanner = Scanner::new(file.scheduled(IoClass::Background), size, base, dense_from)
+            .up_to(Some(end));
         let mut paused_at = 0;
         while scanner.next().await?.is_some() {
             let read_bytes = in_memory(scanner.position() - paused_at);

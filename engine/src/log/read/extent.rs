@@ -71,8 +71,8 @@ impl Extent {
         let count = |from: Offset, end: Offset| {
             usize::try_from(end.0.saturating_sub(from.0).max(0)).unwrap_or(usize::MAX)
         };
-        let batches =
-            count(self.next, self.read.enough).div_ceil(count(last.from, last.end).max(1));
+        let end = self.read.enough.min(self.read.up_to);
+        let batches = count(self.next, end).div_ceil(count(last.from, last.end).max(1));
         fitting.min(batches.min(self.batches_left).saturating_mul(last.bytes))
     }
 

@@ -9,12 +9,14 @@ pub(crate) mod cache_check;
 pub(crate) mod cold;
 mod extent;
 pub(crate) mod order;
+pub(crate) mod parallel;
 pub(crate) mod prefetch;
 mod seek;
 pub(crate) mod timestamps;
+mod walk;
 
 use crate::{
-    io::{Env, buf::Chain},
+    io::{Env, buf::Chain, scheduler::IoClass},
     log::state::{Shared, State},
     types::Offset,
 };
@@ -42,6 +44,7 @@ pub struct ColdRead {
     enough: Offset,
     /// Whether the reader is likely to go on, so that reading ahead pays.
     may_continue: bool,
+    class: IoClass,
 }
 
 impl ColdRead {
@@ -57,6 +60,11 @@ impl ColdRead {
     /// Lets the read end once it has the records before offset `enough`.
     pub(crate) fn enough_at(self, enough: Offset) -> Self {
         Self { enough, ..self }
+    }
+
+    /// Schedules the read in another class than that of consumers.
+    pub(crate) fn in_class(self, class: IoClass) -> Self {
+        Self { class, ..self }
     }
 
     /// Reads nothing ahead, for a search that ends after a few reads.
@@ -108,6 +116,7 @@ pub(crate) fn read_tail<E: Env>(
                 is_strict: false,
                 enough: Offset(i64::MAX),
                 may_continue: true,
+                class: IoClass::Read,
             })
         } else {
             Read::Empty

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     error::Result,
-    io::Env,
+    io::{Env, scheduler::IoClass},
     log::{
         format::{
             index::Indexes,
@@ -132,7 +132,8 @@ async fn load_or_rebuild<E: Env>(
 /// The indexes of a sealed segment by a walk over its headers.
 async fn rebuild<E: Env>(shared: &Rc<Shared<E>>, record: &SealRecord) -> Result<Option<Indexes>> {
     let Some(file) = open_file(shared, record.base).await? else { return Ok(None) };
-    let mut builder = IndexBuilder::new((*file).clone(), *record, &shared.state.borrow());
+    let mut builder =
+        IndexBuilder::new(file.scheduled(IoClass::Read), *record, &shared.state.borrow());
     loop {
         let header = builder.scanner.next_header().await;
         if !builder.add(header.map_err(|error| read_error(shared, record.base, &error))?) {

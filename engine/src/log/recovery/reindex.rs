@@ -12,8 +12,8 @@ use std::{io, rc::Rc, time::Duration};
 use crate::{
     batch::Header,
     error::Error,
-    io::{Disk, DiskFile, Env, OpenMode},
-    limits::{READ_CHUNK_BYTES, REINDEX_PAUSE_MS, SEAL_PAUSE_MAX_MS, SHORTAGE_PAUSE_MS},
+    io::{Disk, DiskFile, Env, OpenMode, scheduler::IoClass},
+    limits::{READ_CHUNK_BYTES, SEAL_PAUSE_MAX_MS, SHORTAGE_PAUSE_MS},
     log::{
         format::{
             index::Indexes,
@@ -139,7 +139,7 @@ async fn make<E: Env>(shared: &Rc<Shared<E>>, target: &Target) -> io::Result<Opt
             return Ok(None);
         }
         let path = shared.dir.join(file_name(record.base, LOG_SUFFIX));
-        shared.disk().open(&path, OpenMode::Read).await?
+        shared.disk().open(&path, OpenMode::Read).await?.scheduled(IoClass::Background)
     };
     let mut builder = IndexBuilder::new(file, record, &shared.state.borrow());
     let mut pause_at = 0;
@@ -159,16 +159,16 @@ async fn make<E: Env>(shared: &Rc<Shared<E>>, target: &Target) -> io::Result<Opt
     Ok(is_whole.then(|| builder.into_indexes()))
 }
 
-/// Leaves the disk and the buffers to others for a while. Returns whether to go on.
+/// Waits while buffers are short. Returns whether to go on.
 async fn pause<E: Env>(shared: &Rc<Shared<E>>, target: &Target) -> bool {
     loop {
-        shared.env.sleep(Duration::from_millis(REINDEX_PAUSE_MS)).await;
         if !target.is_current(&mut shared.state.borrow_mut()) {
             return false;
         }
         if shared.pool.leaves_reserve(READ_CHUNK_BYTES) {
             return true;
         }
+        shared.env.sleep(Duration::from_millis(SHORTAGE_PAUSE_MS)).await;
     }
 }
 

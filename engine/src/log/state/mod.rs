@@ -8,6 +8,7 @@
 pub(crate) mod age;
 pub(crate) mod epoch_cache;
 pub(crate) mod offsets;
+pub(crate) mod pieces;
 pub(crate) mod recent_reads;
 pub(crate) mod segment;
 pub(crate) mod status;

@@ -252,7 +252,8 @@ impl Tail {
         for chunk in self.chunks.iter_mut().skip(first).take_while(|chunk| chunk.start < to) {
             let start = in_memory(from.max(chunk.start) - chunk.start);
             let end = in_memory(to.min(chunk.end()) - chunk.start);
-            if to >= chunk.end() {
+            // A split write may end earlier in the last block, whose rest holds old memory.
+            if end.next_multiple_of(DIRECT_ALIGNMENT_BYTES) >= chunk.buffer.len() {
                 chunk.buffer.zero_to_alignment();
             }
             assert!(start.is_multiple_of(DIRECT_ALIGNMENT_BYTES), "memory and file agree");
@@ -391,6 +392,25 @@ impl Tail {
             at = end;
         }
         at
+    }
+
+    /// The position and the offset after the batches from `start` on that fit into `max_bytes`. The
+    /// first batch counts whatever its size.
+    pub(crate) fn end_within(&self, start: u64, max_bytes: u64) -> (u64, Offset) {
+        assert!(start < self.end, "a batch starts there");
+        let after = |at: u64| {
+            let header = self.header(at);
+            (at + header.size_bytes() as u64, header.next_offset())
+        };
+        let mut last = after(start);
+        while last.0 < self.end {
+            let next = after(last.0);
+            if next.0 - start > max_bytes {
+                break;
+            }
+            last = next;
+        }
+        last
     }
 
     /// The bytes of `[from, to)` as slices of the chunks.

@@ -3,7 +3,7 @@
 //! Positions count bytes across segments, as in [`super::tail`]. Invariant: the written position
 //! and offset only move forward, except in a truncation.
 
-use crate::types::Offset;
+use crate::{io::scheduler::IoClass, types::Offset};
 
 /// The progress of one log's writer.
 pub(crate) struct Writer {
@@ -11,6 +11,10 @@ pub(crate) struct Writer {
     position: u64,
     /// The bytes before this position are to be written now. Later ones wait for a larger write.
     required_position: u64,
+    /// No journal has the bytes before this position, so their acknowledgement waits for the write.
+    awaited_position: u64,
+    /// No acknowledgement waits for this replica until it has written up to this offset.
+    catch_up_end: Offset,
     /// The position at the last periodic check.
     checked_position: u64,
     end: Offset,
@@ -24,6 +28,8 @@ impl Writer {
             is_running: false,
             position,
             required_position: position,
+            awaited_position: position,
+            catch_up_end: Offset(0),
             checked_position: position,
             end,
             submitted_end: end,
@@ -35,6 +41,30 @@ impl Writer {
     pub(crate) fn require(&mut self, position: u64) -> bool {
         self.required_position = position;
         self.is_required() && !std::mem::replace(&mut self.is_running, true)
+    }
+
+    /// Notes that the log is acknowledged up to `position` only from its segment. Returns whether
+    /// the class of its writes has changed.
+    pub(crate) fn await_up_to(&mut self, position: u64) -> bool {
+        std::mem::replace(&mut self.awaited_position, position) <= self.position
+    }
+
+    /// Returns whether this ends a catch-up.
+    pub(crate) fn catch_up_to(&mut self, end: Offset) -> bool {
+        std::mem::replace(&mut self.catch_up_end, end) > self.end && !self.is_catching_up()
+    }
+
+    pub(crate) fn is_catching_up(&self) -> bool {
+        self.end < self.catch_up_end
+    }
+
+    /// The class of the next write.
+    pub(crate) fn class(&self) -> IoClass {
+        match (self.is_catching_up(), self.position < self.awaited_position) {
+            (true, _) => IoClass::CatchUp,
+            (false, true) => IoClass::Commit,
+            (false, false) => IoClass::SegmentWrite,
+        }
     }
 
     /// Whether more is required than is written.

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use super::{compaction::LIMITS, damage::remove, *};
-use crate::{
-    io::fake::FaultPoint,
-    limits::{REINDEX_PAUSE_MS, SEAL_PAUSE_MAX_MS},
-};
+use crate::{io::fake::FaultPoint, limits::SEAL_PAUSE_MAX_MS};
 
 /// Names and bytes of files.
 type Files = Vec<(String, Vec<u8>)>;
@@ -137,7 +134,7 @@ fn a_crash_while_index_files_are_replaced_does_no_harm() {
         let damaged = good[..2].to_vec();
         harm(&world, &damaged, cut);
         let (log, _) = world.open(&small_segments());
-        run_for(&world, Duration::from_millis(REINDEX_PAUSE_MS) + Duration::from_micros(step));
+        run_for(&world, Duration::from_micros(step));
         let World { sim, volume, pool } = world;
         drop((log, volume, pool));
         let world = World::new(if step % 2 == 0 { sim.kill(step) } else { sim.crash(step) });

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use super::*;
 use crate::{
-    io::fake::FaultPoint,
+    io::{
+        fake::FaultPoint,
+        scheduler::{IoClass, Request},
+    },
     limits::{READ_AHEAD_BUDGET_SHARE, READ_AHEAD_IDLE_MS, READ_CHUNK_BYTES},
 };
 
@@ -242,4 +245,102 @@ fn long_reads_from_disk_leave_a_reserve_and_each_gets_a_batch() {
     answers.clear();
     let (bytes, _) = fetch(&world, &log, Offset(0), FETCH_BYTES);
     assert!(bytes.len() > FETCH_BYTES / 2, "there is room again");
+}
+
+/// Runs `work` on a disk that serves any number of requests in 5 ms. Returns the most that were in
+/// flight together.
+fn most_in_flight(world: &World, work: impl Future<Output = ()> + 'static) -> usize {
+    let (sim, (done, mut is_done)) = (&world.sim, crate::io::oneshot::channel());
+    crate::io::Spawn::spawn(&sim.env(), async move {
+        work.await;
+        done.send(());
+    });
+    let mut most = 0;
+    while is_done.try_take().is_none() {
+        sim.advance_slowly(Duration::from_millis(5), 0);
+        most = most.max(sim.operations_under_way());
+        sim.complete_operations();
+    }
+    most
+}
+
+async fn read_on(log: Log<FakeEnv>, max_bytes: usize) {
+    let mut from = Offset(0);
+    while let Read::Cold(cold) = log.read(from, max_bytes, end(&log)) {
+        from = next_offset(&log.read_cold(cold).await.expect("readable").to_vec());
+    }
+}
+
+#[test]
+fn one_reader_has_many_reads_in_flight_on_a_slow_disk_and_reads_each_byte_once() {
+    for max_bytes in [100_000, 1 << 20, 50 << 20] {
+        let world = roomy(64 << 20);
+        let log = on_disk(&world, 1_500, &Settings::default());
+        let before = world.sim.disk().reads();
+        let most = most_in_flight(&world, read_on(log, max_bytes));
+        assert!(most >= 6, "{most} in flight with responses of {max_bytes}");
+        let most_bytes = (world.sim.disk().reads() - before) * READ_CHUNK_BYTES as u64;
+        assert!(most_bytes <= 33_000_000, "{most_bytes} with responses of {max_bytes}");
+    }
+}
+
+#[test]
+fn a_log_that_a_full_response_passes_over_is_read_ahead_instead_of_the_one_just_read() {
+    let world = roomy(64 << 20);
+    let log = on_disk(&world, 100, &Settings::default());
+    let mut from = next_offset(&fetch(&world, &log, Offset(0), FETCH_BYTES).0);
+    for _ in 0..4 {
+        log.expect_read(from);
+        world.sim.settle();
+        let (bytes, waited) = fetch(&world, &log, from, FETCH_BYTES);
+        world.sim.settle();
+        assert_eq!((waited, world.volume.read_ahead().held_bytes()), (0, 0));
+        from = next_offset(&bytes);
+    }
+}
+
+#[test]
+fn a_log_that_catches_up_waits_behind_readers_until_an_acknowledgement_needs_it() {
+    let world = roomy(64 << 20);
+    let log = on_disk(&world, 100, &Settings::default());
+    let (disk, filling) = (world.volume.disk().clone(), Request::read(IoClass::Read, 1 << 30));
+    let _reading = world.sim.block_on(async move { disk.scheduler().admit(filling).await });
+    let is_acknowledged = || {
+        world.sim.advance(Duration::from_millis(40));
+        log.offsets().ack_end() == end(&log)
+    };
+    // The second batch needs more space than the segment has.
+    for bytes in [100, 9 << 20] {
+        log.catch_up_to(Offset(1_000));
+        world.send(&log, &[&vec![7; bytes]], &BatchOptions::default()).expect("taken");
+        assert!(!is_acknowledged());
+        log.catch_up_to(Offset(0));
+        assert!(is_acknowledged());
+    }
+}
+
+/// The first batch fills a write of its own, and the second ends in the same block.
+#[test]
+fn a_split_write_of_a_backlog_ends_with_a_batch_and_stores_no_old_memory() {
+    let world = roomy(64 << 20);
+    let log = on_disk(&world, 1, &Settings::default());
+    let sizes = crate::limits::BUFFER_CLASS_BYTES.repeat(12);
+    let mut used: Vec<_> = sizes.into_iter().filter_map(|bytes| world.pool.take(bytes)).collect();
+    used.iter_mut().for_each(|buffer| _ = buffer.append(&vec![0xee; 1 << 20]));
+    drop(used);
+    log.catch_up_to(Offset(1_000));
+    for bytes in [1_100_000, 10] {
+        world.send(&log, &[&vec![7; bytes]], &BatchOptions::default()).expect("taken");
+    }
+    let written_end = || log.shared.state.borrow().writer.end();
+    while written_end() == Offset(1) {
+        // A slow disk keeps the window small.
+        world.sim.stall(Duration::from_millis(10));
+        assert!(world.sim.run_through(1), "work goes on");
+    }
+    assert_eq!(written_end(), Offset(2));
+    let file = world.sim.disk().content(&log.shared.dir.join("00000000000000000000.log"));
+    assert!(!file.expect("the segment").windows(8).any(|bytes| bytes == [0xee; 8]));
+    world.sim.settle();
+    assert_eq!(end(&world.power_cut().open(&Settings::default()).0), Offset(3));
 }

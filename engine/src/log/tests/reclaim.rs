@@ -9,7 +9,11 @@ use super::{
 };
 use crate::{
     error::Kind,
-    io::{Disk, Spawn, fake::FaultPoint},
+    io::{
+        Disk, Spawn,
+        fake::FaultPoint,
+        scheduler::{IoClass, Request},
+    },
     limits::{RECLAIM_STEP_MAX_BYTES, RECLAIM_STEP_MIN_BYTES},
     log::{delete_directory, state::volume::reclaim::ReclaimPermit},
 };
@@ -224,6 +228,9 @@ fn a_file_that_is_cut_under_a_reader_of_a_deleted_log_is_no_damage() {
             while disk.reads() < reads_before + 2 {
                 env.yield_now().await;
             }
+            // Otherwise the parallel reads would complete before the deletion.
+            let filling = Request::read(IoClass::Background, 1 << 30);
+            let _busy = log.shared.disk().scheduler().admit(filling).await;
             log.delete().await.expect("deleted");
         });
         reader.read_cold(cold).await

@@ -11,6 +11,7 @@ use crate::{
     io::{
         Disk, DiskFile, Env, OpenMode,
         buf::{Slice, TailBuf},
+        scheduler::IoClass,
     },
     limits::{
         CLEAN_MEMORY_PAUSE_MS, DIRECT_ALIGNMENT_BYTES, RATE_CHECK_INTERVAL, READ_CHUNK_BYTES,
@@ -23,11 +24,11 @@ const ALIGNMENT: u64 = DIRECT_ALIGNMENT_BYTES as u64;
 /// The priority of the copy relative to other I/O.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Priority {
-    /// The copy pauses between its pieces.
+    /// The copy is background work.
     Low,
-    /// The copy does not pause, or it would never catch up with a growing log.
+    /// The copy gets a larger share of the disks, or it would never catch up with a growing log.
     High,
-    /// Appends wait for the copy, so it ignores the rate limit and the buffer reserve.
+    /// Appends wait for the copy, so it ignores the scheduler, the rate limit and the reserve.
     Exclusive,
 }
 
@@ -60,13 +61,17 @@ impl<E: Env> Transfer<E> {
         let target = self.disk.open(&to, OpenMode::Write).await.map_err(failed(&to))?;
         let mut at = has - has % ALIGNMENT;
         while at < length {
-            let began_ns = self.log.env.monotonic_ns();
+            let [source, target] = [&source, &target].map(|file| match self.priority.get() {
+                Priority::Low => file.scheduled(IoClass::Background),
+                Priority::High => file.scheduled(IoClass::CatchUp),
+                Priority::Exclusive => file.clone(),
+            });
             let wanted = in_memory(length - at).min(READ_CHUNK_BYTES);
             let bytes = self.read(&source, at, wanted).await?.map_err(failed(&from))?;
             write(&target, at, &bytes).await.map_err(failed(&to))?;
             at += bytes.len() as u64;
             reached(at);
-            self.pause(bytes.len(), began_ns).await?;
+            self.pause(bytes.len()).await?;
         }
         target.set_length(length).await.map_err(failed(&to))?;
         target.sync().await.map_err(failed(&to))?;
@@ -98,18 +103,13 @@ impl<E: Env> Transfer<E> {
         }
     }
 
-    /// Leaves the disks to others for a while after a piece that was begun at `began_ns`. A new
-    /// rate or the end of the move interrupts a long pause.
-    async fn pause(&self, bytes: usize, began_ns: u64) -> Result<()> {
+    /// Keeps to the rate limit. A new rate or the end of the move interrupts a long pause.
+    async fn pause(&self, bytes: usize) -> Result<()> {
         let (env, now_ns) = (&self.log.env, self.log.env.monotonic_ns());
         if self.priority.get() != Priority::Exclusive {
             self.throttler.borrow_mut().count(bytes, now_ns);
         }
-        if self.priority.get() == Priority::Low && now_ns > began_ns {
-            env.sleep(Duration::from_nanos(now_ns - began_ns)).await;
-        } else {
-            env.yield_now().await;
-        }
+        env.yield_now().await;
         let left = || self.throttler.borrow().wait(env.monotonic_ns());
         while let Some(pause) = left() {
             env.sleep(pause.min(RATE_CHECK_INTERVAL)).await;

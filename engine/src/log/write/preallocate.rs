@@ -9,12 +9,17 @@
 //! Zeros never overwrite bytes below it. An error here fails the log, except a lack of space or
 //! descriptors.
 
-use std::{io, rc::Rc};
+use std::{io, ops::Range, rc::Rc};
 
 use super::{checkpoint, displaced, out_of_space, recycle, seal};
 use crate::{
     error::Error,
-    io::{Disk, DiskFile, Env, OpenMode, health::SpaceClaim},
+    io::{
+        Disk, DiskFile, Env, OpenMode,
+        health::SpaceClaim,
+        race,
+        scheduler::{IoClass, Request},
+    },
     limits::{ALLOCATE_FROM_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_RESERVE_TIMES},
     log::{
         format::names::{LOG_SUFFIX, file_name},
@@ -147,7 +152,7 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
     let is_reserved =
         allocates && file.allocate(plan.from, plan.length).await? && plan.may_be_reserved;
     if !is_reserved {
-        file.write_zeros(plan.from, plan.length).await?;
+        write_zeros(shared, &file, plan.from..plan.from + plan.length).await?;
     }
     file.sync().await?;
     if made {
@@ -163,6 +168,34 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
         if is_reserved {
             state.tasks.preallocator.reserve_until(end);
         }
+    }
+    Ok(())
+}
+
+/// Writes in pieces that wait for the device's scheduler, unless a commit needs the space.
+async fn write_zeros<E: Env>(
+    shared: &Shared<E>,
+    file: &FileOf<E>,
+    mut left: Range<u64>,
+) -> io::Result<()> {
+    let scheduler = shared.disk().scheduler();
+    let is_urgent = || {
+        let state = shared.state.borrow();
+        let next = state.segments.get(state.first_unwritten())?;
+        (state.writer.class() == IoClass::Commit && next.size > next.preallocated).then_some(())
+    };
+    while !left.is_empty() {
+        let class = match shared.state.borrow().writer.class() {
+            IoClass::Commit => IoClass::SegmentWrite,
+            class => class,
+        };
+        let bytes = left.end - left.start;
+        let admitted = scheduler.admit(Request::long_write(class, ALIGNMENT, bytes));
+        let grant = race(admitted, shared.changed.wait_for(is_urgent)).await;
+        let length = grant.as_ref().map_or(bytes, |it| it.bytes().min(bytes));
+        let length = length - length % ALIGNMENT;
+        scheduler.run(grant, || file.write_zeros(left.start, length)).await?;
+        left.start += length;
     }
     Ok(())
 }

@@ -10,9 +10,14 @@ use std::rc::Rc;
 
 use super::{flush, preallocate};
 use crate::{
-    io::{DiskFile, Env, buf::IoRange},
+    io::{
+        DiskFile, Env,
+        buf::IoRange,
+        race,
+        scheduler::{Grant, IoClass, Request},
+    },
     limits::{BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES},
-    log::state::{FileOf, Shared, State, tail::Ranges},
+    log::state::{FileOf, Shared, State, tail::Ranges, tasks::journaled::JournalKind},
     planted::{AnyBug, is_planted},
     types::Offset,
 };
@@ -46,23 +51,29 @@ pub(crate) fn kick<E: Env>(shared: &Rc<Shared<E>>) {
 
 async fn run<E: Env>(shared: Rc<Shared<E>>) {
     while shared.state.borrow().writer.is_required() {
-        let is_bulk = is_bulk(&shared.state.borrow());
+        let (grant, max_bytes) = match is_scheduled(&shared) {
+            true => Box::pin(admit(&shared)).await.unzip(),
+            false => (None, None),
+        };
+        let is_bulk = grant.is_none() && is_bulk(&shared.state.borrow());
         let turn =
             if is_bulk { Some(shared.volume.flush_queue().write_turn().await) } else { None };
-        let step = next_step(&mut shared.state.borrow_mut());
+        let step = next_step(&mut shared.state.borrow_mut(), max_bytes.unwrap_or(u64::MAX));
         match step {
             Step::Nothing => break,
             Step::Preallocate(base, until) => {
-                drop(turn);
+                drop((turn, grant));
                 preallocate::start(&shared, base);
+                // A step that waits for the scheduler may have become urgent.
+                shared.changed.notify();
                 shared.changed.wait_for(|| preallocation_ended(&shared, base, until)).await;
             }
             Step::Write(write) => {
                 preallocate::start_ahead(&shared);
                 let length = write.ranges.iter().map(|range| range.len() as u64).sum();
                 let is_covered = write.file.flush_covers(write.at, length);
-                let result = write.file.write_at(&write.ranges, write.at).await;
-                match result {
+                let request = || write.file.write_at(&write.ranges, write.at);
+                match shared.disk().scheduler().run(grant, request).await {
                     Ok(()) => complete(&shared, &write, is_covered),
                     Err(error) => shared.fail_io("write to the active segment", &error),
                 }
@@ -75,6 +86,31 @@ async fn run<E: Env>(shared: Rc<Shared<E>>) {
         flush::schedule(&shared);
     }
     shared.changed.notify();
+}
+
+/// Whether the next write waits for the device's scheduler. A failed log has none.
+fn is_scheduled<E: Env>(shared: &Shared<E>) -> bool {
+    let state = shared.state.borrow();
+    state.writer.class() != IoClass::Commit && !state.status.has_failed()
+}
+
+/// Waits for the device's scheduler, and returns the write's size limit with its grant. Returns
+/// `None` as soon as an acknowledgement needs the write.
+async fn admit<E: Env>(shared: &Shared<E>) -> Option<(Grant, u64)> {
+    let (request, least_bytes) = {
+        let state = shared.state.borrow();
+        let (class, from) = (state.writer.class(), state.writer.position());
+        let journal = shared.volume.journal(JournalKind::of(&state.settings));
+        // Behind a journal, the usual write has grown somewhat by its turn, and is not split.
+        let usual_bytes = if class == IoClass::CatchUp { 0 } else { journal.segment_write_bytes() };
+        let first_bytes = state.tail.limit(from, 0, Offset(i64::MAX)) - from;
+        let least_bytes = first_bytes.max(usual_bytes * 3 / 2);
+        (Request::long_write(class, least_bytes, state.unwritten_bytes()), least_bytes)
+    };
+    let is_urgent = shared.changed.wait_for(|| (!is_scheduled(shared)).then_some(()));
+    let grant = race(shared.disk().scheduler().admit(request), is_urgent).await?;
+    let max_bytes = grant.bytes().max(least_bytes);
+    Some((grant, max_bytes))
 }
 
 /// Whether the next write is large, and an acknowledgement waits for its flush.
@@ -90,7 +126,7 @@ fn preallocation_ended<E: Env>(shared: &Shared<E>, base: Offset, until: u64) -> 
     (ready || state.status.has_failed() || !state.tasks.preallocator.is_running()).then_some(())
 }
 
-fn next_step<E: Env>(state: &mut State<E>) -> Step<FileOf<E>> {
+fn next_step<E: Env>(state: &mut State<E>, max_bytes: u64) -> Step<FileOf<E>> {
     if state.status.has_failed() || state.unwritten_bytes() == 0 {
         return Step::Nothing;
     }
@@ -112,6 +148,11 @@ fn next_step<E: Env>(state: &mut State<E>) -> Step<FileOf<E>> {
         _ if state.tasks.out_of_space.is_active() => return Step::Nothing,
         _ => return Step::Preallocate(segment.base, until),
     };
+    if end - written > max_bytes {
+        // Readers and flushes rely on a written position between two batches.
+        (end, end_offset) = state.tail.end_within(written, max_bytes);
+    }
+    let until = (end - segment.origin).next_multiple_of(ALIGNMENT);
     let from = (written - segment.origin) / ALIGNMENT * ALIGNMENT;
     assert!(from < until, "there is something to write");
     let ranges = state.tail.io_ranges(segment.origin + from, end);

@@ -169,7 +169,7 @@ impl<E: Env> Shard<E> {
     }
 
     /// Reads as many of `wanted`, from the first on, as fit into the rest of the response. A read
-    /// on another shard counts with its full limit until its response arrives.
+    /// from disk or on another shard counts with its full limit until it completes.
     async fn read_some(&self, wanted: &[Visit], mut room: Room) -> FetchedAll {
         let (mut asked_bytes, mut is_asking, mut count) = (0, false, 0);
         let join = Join::new(wanted.len());
@@ -182,14 +182,18 @@ impl<E: Env> Shard<E> {
             let is_first = room.kept_bytes == 0 && !is_asking;
             let mode = if is_first { ReadMode::AtLeastOne } else { ReadMode::Strict };
             let read = ReadSpec { max_bytes, ..one.read };
-            if one.owner == self.id() {
-                let mut fetched = self.read_here(one, &read, mode).await;
-                room.keep(&mut fetched, one);
-                join.slot(index).fulfil(fetched);
+            let slot = join.slot(index);
+            let is_pending = if one.owner == self.id() {
+                let may_overlap = wanted.len() > 1
+                    && self.pool().leaves_reserve(asked_bytes + max_bytes as usize);
+                self.read_here(one, (read, mode), may_overlap, &mut room, slot).await
             } else {
+                self.ask_read(one, read, mode, slot).await;
+                true
+            };
+            if is_pending {
                 asked_bytes += max_bytes as usize;
                 is_asking |= is_first || max_bytes > 0;
-                self.ask_read(one, read, mode, join.slot(index)).await;
             }
             count = index + 1;
         }
@@ -197,17 +201,40 @@ impl<E: Env> Shard<E> {
         join.wait().await.into_iter().take(count).map(or_not_owner).collect()
     }
 
-    async fn read_here(&self, one: &Visit, read: &ReadSpec, mode: ReadMode) -> Fetched {
+    /// Returns whether the read goes on in a task of its own. Otherwise `room` has its result.
+    async fn read_here(
+        &self,
+        one: &Visit,
+        (read, mode): (ReadSpec, ReadMode),
+        may_overlap: bool,
+        room: &mut Room,
+        slot: Slot<Fetched>,
+    ) -> bool {
         let Some(found) = self.find(one.partition) else {
-            return Fetched::of_failure(self.absence(one.partition));
+            slot.fulfil(Fetched::of_failure(self.absence(one.partition)));
+            return false;
         };
         found.visit(self.id(), one.watch);
-        let fetched = found.read(read, mode).await;
+        let mut fetched = match found.read_memory(&read, mode) {
+            Reading::Done(fetched) => fetched,
+            Reading::Cold(begun, cold, aborted) => {
+                // Boxed, so that a fetch from memory does not allocate the state of a disk read.
+                let read =
+                    Box::pin(async move { found.read_disk(&read, begun, cold, aborted).await });
+                if may_overlap {
+                    self.env().spawn(async move { slot.fulfil(read.await) });
+                    return true;
+                }
+                read.await
+            }
+        };
         // Listing that many takes a while, and a read from memory has not yielded.
         if fetched.aborted.as_ref().is_some_and(|it| it.len() >= limits::ABORTED_CHUNK_ENTRIES) {
             self.env().yield_now().await;
         }
-        fetched
+        room.keep(&mut fetched, one);
+        slot.fulfil(fetched);
+        false
     }
 
     async fn ask_read(&self, one: &Visit, read: ReadSpec, mode: ReadMode, slot: Slot<Fetched>) {

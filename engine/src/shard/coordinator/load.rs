@@ -9,7 +9,7 @@ use crate::{
     batch::{Codec, HEADER_BYTES, Header, Record, RecordError, Records, checksum, record_bytes},
     coordination::record,
     error::{Error, Kind, Result},
-    io::{Env, buf::Chain},
+    io::{Env, buf::Chain, scheduler::IoClass},
     limits::{
         DECOMPRESSED_BATCH_CAP_BYTES, GROUP_LOAD_PAUSE_MS, GROUP_LOAD_PIECE_BYTES,
         GROUP_LOAD_RECORD_BYTES, QUICK_RECORDS_BYTES,
@@ -88,13 +88,15 @@ async fn read<E: Env>(log: &Log<E>, from: Offset, up_to: Offset) -> Result<Optio
     match log.read(from, GROUP_LOAD_PIECE_BYTES, up_to) {
         Read::Ready(batches) => Ok(Some(batches)),
         Read::Empty | Read::OutOfRange => Ok(None),
-        Read::Cold(cold) => match log.read_cold_or_retry(cold).await {
-            Ok(batches) => Ok(Some(batches)),
-            Err(error) if error.kind() == Kind::Retry => Ok(None),
-            // DeleteRecords went by.
-            Err(_) if log.offsets().log_start() > from => Ok(None),
-            Err(error) => Err(error),
-        },
+        Read::Cold(cold) => {
+            match log.read_cold_or_retry(cold.in_class(IoClass::UrgentRead)).await {
+                Ok(batches) => Ok(Some(batches)),
+                Err(error) if error.kind() == Kind::Retry => Ok(None),
+                // DeleteRecords went by.
+                Err(_) if log.offsets().log_start() > from => Ok(None),
+                Err(error) => Err(error),
+            }
+        }
     }
 }
 

@@ -27,24 +27,17 @@ pub(in crate::shard) enum Reading {
 }
 
 impl<E: Env> Partition<E> {
-    /// Reads what is readable now: whole batches, from memory or, for the old part, from disk.
-    pub(in crate::shard) async fn read(&self, read: &ReadSpec, mode: ReadMode) -> Fetched {
-        match self.read_memory(read, mode) {
-            Reading::Done(fetched) => fetched,
-            // Boxed, so that a fetch from memory does not allocate the state of a disk read.
-            Reading::Cold(begun, cold, aborted) => {
-                Box::pin(self.read_disk(read, begun, cold, aborted)).await
-            }
-        }
-    }
-
     /// The part of a read that waits for nothing: all of it, unless the bytes are on disk.
     pub(in crate::shard) fn read_memory(&self, read: &ReadSpec, mode: ReadMode) -> Reading {
         if mode == ReadMode::Count {
             return Reading::Done(self.count(read));
         }
         let (mut fetched, is_strict) = (self.look(read), mode == ReadMode::Strict);
-        if fetched.is_final() || (is_strict && read.max_bytes == 0) {
+        if fetched.is_final() {
+            return Reading::Done(fetched);
+        }
+        if is_strict && read.max_bytes == 0 {
+            self.log().expect_read(Offset(read.offset));
             return Reading::Done(fetched);
         }
         let Some(from) = self.read_bucket(read, &mut fetched, mode) else {

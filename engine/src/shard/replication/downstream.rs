@@ -31,6 +31,7 @@ use crate::{
         link::Link,
         net::BufferKind,
         race,
+        scheduler::IoClass,
     },
     limits::{
         LANE_READ_BYTES_PER_SECOND, LANE_READS_MAX, PARTITIONS_MAX, PEER_IDLE_MS,
@@ -460,6 +461,7 @@ impl<E: Env> Downstream<E> {
         let (link, lane) = (self.clone(), self.lane(urgency));
         let Some((feed, read)) = lane.cold.borrow_mut().pop_front() else { return };
         let estimate = Charge::new(&lane.pending_bytes, self.read_bytes.get());
+        assert!(lane.reads.get() < LANE_READS_MAX, "the reads of a lane are bounded");
         lane.reads.update(|reads| reads + 1);
         self.shard.env().spawn(Box::pin(async move {
             let pause = link.read_disk(&feed, read).await;
@@ -476,6 +478,8 @@ impl<E: Env> Downstream<E> {
     /// Reads for a follower that is behind the tail. Returns the pause that the rate limit needs.
     async fn read_disk(&self, feed: &Rc<Feed<E>>, read: ColdRead) -> Option<Duration> {
         let partition = feed.partition()?;
+        let is_awaited = partition.ask_leader(|it| it.waits_for(feed.follower())) == Some(true);
+        let read = read.in_class(if is_awaited { IoClass::UrgentRead } else { IoClass::CatchUp });
         let batches = partition.log().read_cold(read).await.unwrap_or_else(|error| {
             if error.kind() == Kind::Corrupt {
                 self.shard.replicator().faults.report_damage(&partition, &error);

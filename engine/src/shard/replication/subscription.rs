@@ -11,7 +11,9 @@ use std::{
     rc::{Rc, Weak},
 };
 
-use super::{missing_start::compare_with_leader, repair::RepairKind, upstream::Upstream};
+use super::{
+    missing_start::compare_with_leader, repair::RepairKind, upstream::Upstream, window::CatchUpGoal,
+};
 use crate::{
     batch::{HEADER_BYTES, Header},
     error::Kind,
@@ -61,6 +63,7 @@ pub(super) struct Subscription<E: Env> {
     /// The log start that is durable, while a higher one is being stored.
     stored_start: Cell<Option<Offset>>,
     is_queued: Cell<bool>,
+    goal: CatchUpGoal,
 }
 
 impl<E: Env> Subscription<E> {
@@ -83,6 +86,7 @@ impl<E: Env> Subscription<E> {
             leader_since: Cell::new(None),
             stored_start: Cell::new(None),
             is_queued: Cell::new(false),
+            goal: CatchUpGoal::default(),
         });
         upstream.add(session, subscription.clone());
         subscription.request_turn();
@@ -191,6 +195,7 @@ impl<E: Env> Subscription<E> {
             }
             ToFollower::Records { high_watermark, log_start, .. } => {
                 self.unappended.borrow_mut().push_back(batches);
+                self.goal.observe(Offset(high_watermark), shard.env().monotonic_ns());
                 if compare_with_leader(&shard.replicator().faults, &partition, Offset(log_start)) {
                     self.request_turn();
                 }
@@ -270,6 +275,7 @@ impl<E: Env> Subscription<E> {
         };
         while self.phase.get() == Phase::Copying && !partition.append_pause.is_on() {
             let Some(batches) = self.unappended.borrow_mut().pop_front() else { return };
+            partition.log().catch_up_to(self.goal.offset());
             let (appended, refusal) = append_all(shard, &partition, &batches);
             upstream.return_credit(appended);
             let Some(refusal) = refusal else { continue };
@@ -315,6 +321,7 @@ impl<E: Env> Subscription<E> {
 
 impl<E: Env> Inflow for Subscription<E> {
     fn end(&self) {
+        self.partition().inspect(|partition| partition.log().catch_up_to(Offset(0)));
         self.phase.set(Phase::Ended);
         if let Some(upstream) = self.upstream.upgrade() {
             upstream.remove(self.session, self.unappended.take().iter().map(Chain::len).sum());

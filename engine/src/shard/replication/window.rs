@@ -43,6 +43,7 @@ impl Charge {
 
 impl Drop for Charge {
     fn drop(&mut self) {
+        assert!(self.1 <= self.0.get(), "a total holds all its charges");
         self.0.update(|total| total - self.1);
     }
 }
@@ -69,6 +70,7 @@ impl Unstored {
     /// Charges a message to `total`. It counts less while producers are faster than the copy,
     /// because a disk with slow flushes needs larger writes to catch up at all.
     pub(super) fn add(&mut self, end: Offset, bytes: usize, total: &Rc<Cell<usize>>) {
+        assert!(bytes > 0, "a message without records is never acknowledged");
         let bytes = if self.is_growing { bytes.div_ceil(GROWING_BACKLOG_FACTOR) } else { bytes };
         self.messages.push_back((end, Charge::new(total, bytes)));
     }
@@ -78,6 +80,34 @@ impl Unstored {
         while self.messages.front().is_some_and(|(end, _)| *end <= ack_end) {
             self.messages.pop_front();
         }
+    }
+}
+
+/// Tells a follower whether it is so far behind that no acknowledgement waits for it.
+///
+/// A leader waits only for a follower that has all that was committed a tick earlier, and its high
+/// watermark stands still while it waits.
+#[derive(Default)]
+pub(super) struct CatchUpGoal {
+    /// The first high watermark that the leader sent, or one that it has passed since.
+    offset: Cell<Offset>,
+    /// A later high watermark, and when it arrived.
+    sample: Cell<Option<(Offset, u64)>>,
+}
+
+impl CatchUpGoal {
+    pub(super) fn observe(&self, high_watermark: Offset, now_ns: u64) {
+        match self.sample.get() {
+            None => self.offset.set(high_watermark),
+            Some((_, then_ns)) if now_ns < then_ns + BACKLOG_TREND_NS => return,
+            Some((earlier, _)) if earlier < high_watermark => self.offset.set(earlier),
+            Some(_) => {}
+        }
+        self.sample.set(Some((high_watermark, now_ns)));
+    }
+
+    pub(super) fn offset(&self) -> Offset {
+        self.offset.get()
     }
 }
 

@@ -203,6 +203,23 @@ pub(super) fn mirrors(page: &mut Page, collector: &Collector) {
     page.one("millrace_mirror_report_age_seconds", help, seconds);
 }
 
+fn disk_schedulers(page: &mut Page, collector: &Collector) {
+    let mut sums = std::collections::BTreeMap::<_, (u64, f64)>::new();
+    for disk in collector.shards().iter().flat_map(|shard| shard.feed.disks.iter()) {
+        for (class, (requests, waited)) in disk.scheduler_waits() {
+            let labels = [label("log_dir", disk.directory()), label("class", class)].concat();
+            let sum = sums.entry(labels).or_default();
+            *sum = (sum.0 + requests, sum.1 + waited.as_secs_f64());
+        }
+    }
+    let series = sums.iter().map(|(labels, sum)| (labels.clone(), sum.0));
+    let help = "Requests that the disk's scheduler has started.";
+    page.each("millrace_disk_scheduled_requests_total", help, series);
+    let series = sums.iter().map(|(labels, sum)| (labels.clone(), sum.1));
+    let help = "Time that these requests have waited for the scheduler.";
+    page.each("millrace_disk_scheduler_wait_seconds_total", help, series);
+}
+
 pub(super) fn disks(page: &mut Page, collector: &Collector) {
     let of_directory = |disk: &DiskMetrics| label("log_dir", disk.directory());
     let help = "Duration above which an fsync counts as slow.";
@@ -223,6 +240,10 @@ pub(super) fn disks(page: &mut Page, collector: &Collector) {
     let series = directories.iter().map(|disk| (of_directory(disk), disk.has_failed()));
     let help = "1 if an fsync has failed and writes are refused until a restart.";
     page.each("millrace_disk_failed", help, series);
+    let series = directories.iter().map(|disk| (of_directory(disk), disk.window_bytes()));
+    let help = "Bytes that the scheduler lets the disk have in flight, apart from commits.";
+    page.each("millrace_disk_window_bytes", help, series);
+    disk_schedulers(page, collector);
     let series = directories.iter().enumerate().map(|(at, disk)| {
         let of_shards = collector.shards().iter().map(|it| it.feed.disks[at].flush_durations());
         (of_directory(disk), Distribution::of(of_shards))

@@ -32,7 +32,6 @@ use crate::{
         Disk, Env,
         cache_budget::{CacheAccount, CacheBudget},
         health::DiskHealth,
-        meter::Metering,
         rates::{NodeRates, SharedRate, Traffic},
         sticky::StickyDisk,
     },
@@ -141,7 +140,7 @@ impl<E: Env> Volume<E> {
     pub fn new(env: E, disk: E::Disk, health: DiskHealth, tail_budget_bytes: usize) -> Self {
         let inner = Inner {
             clock_guard: ClockGuard::new(&env),
-            disk: StickyDisk::new(disk, health, Metering::new(env.clone())),
+            disk: StickyDisk::new(disk, health, env.clone()),
             env,
             members: RefCell::default(),
             journals: Journals {

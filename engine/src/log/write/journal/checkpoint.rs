@@ -10,7 +10,7 @@ use std::{io, rc::Rc};
 use super::files;
 use crate::{
     io::{Disk, Env, FlushScope},
-    limits::{JOURNAL_CHECKPOINT_STEPS, JOURNAL_CHECKPOINT_SYNCS_AT_ONCE},
+    limits::JOURNAL_CHECKPOINT_SYNCS_AT_ONCE,
     log::{
         format::journal::Header,
         state::{Shared, State, tasks::journaled::JournalKind, volume::journal::JournalFile},
@@ -82,9 +82,7 @@ impl<E: Env> Checkpoint<E> {
     /// A member that fails before has failed its disk, which then refuses the header.
     pub(super) async fn finish(self) -> io::Result<()> {
         let Self { members, file, kind, header, .. } = self;
-        for step in members.chunks(members.len().div_ceil(JOURNAL_CHECKPOINT_STEPS).max(1)) {
-            reach(step, |state| state.writer.position(), writer::kick).await;
-        }
+        reach(&members, |state| state.writer.position(), writer::kick).await;
         if kind == JournalKind::Synced && !is_planted(AnyBug::EmptyJournalBeforeFlush) {
             reach(&members, |state| state.tasks.flusher.durable_position(), flush::request_written)
                 .await;

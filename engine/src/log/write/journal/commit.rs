@@ -13,11 +13,12 @@ use crate::{
         Env,
         buf::{Chain, TailBuf},
         race,
+        scheduler::{IoClass, Request},
     },
     limits::{
         BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_GATHER_BELOW_BYTES,
         JOURNAL_GATHER_MAX_NS, JOURNAL_GROUP_BYTES, JOURNAL_RECORD_BYTES,
-        JOURNAL_SMALL_ENTRY_BYTES,
+        JOURNAL_SMALL_ENTRY_BYTES, REQUEST_COST_MIN_BYTES, SLOW_COMMIT_NS,
     },
     log::{
         format::{
@@ -67,6 +68,8 @@ struct Committer<E: Env> {
     /// The checkpoint of the other file, while it keeps pace with the commits.
     paced: Option<Checkpoint<E>>,
     delay: CommitDelay,
+    /// The last commit was small and slow, so the device may be short of requests.
+    takes_turns: bool,
 }
 
 /// Creates the journal and serves it until it is closed or its disk fails.
@@ -101,6 +104,7 @@ pub(super) async fn run<E: Env>(volume: Volume<E>, kind: JournalKind, options: J
         buffer: record_buffer(kind, &options),
         paced: None,
         delay: CommitDelay::new(volume.env().monotonic_ns()),
+        takes_turns: false,
     };
     if let Err(error) = committer.serve().await {
         fail(&volume, &error);
@@ -195,15 +199,21 @@ impl<E: Env> Committer<E> {
 
     /// Writes one record and acknowledges its appends.
     async fn commit(&mut self) -> io::Result<()> {
+        let volume = self.volume.clone();
+        let (scheduler, mut grant) = (volume.disk().scheduler(), None);
+        if self.takes_turns && self.journal().has_queued() {
+            // The appends that arrive during this wait join the record.
+            grant = Some(scheduler.admit(Request::write(IoClass::Commit, 0)).await);
+        }
         self.take_queued();
         if self.taken.is_empty() {
             return Ok(());
         }
         let began_ns = self.volume.env().monotonic_ns();
-        self.write_record().await?;
+        scheduler.run(grant, || self.write_record()).await?;
         let (kind, ended_ns) = (self.kind, self.volume.env().monotonic_ns());
         let mut commit = Commit { began_ns, ended_ns, records: 0, bytes: 0 };
-        let mut gathers = self.journal().take_blocked_producer() && kind == JournalKind::Synced;
+        let mut gathers = self.journal().take_blocked_producer();
         for taken in self.taken.drain(..) {
             commit.bytes += taken.bytes.len() as u64;
             commit.records += acknowledge(&taken.log, kind, taken.end);
@@ -212,8 +222,10 @@ impl<E: Env> Committer<E> {
         }
         self.volume.disk().metering().writes().journaled_bytes.add(commit.bytes);
         self.start_segment_work(commit);
+        let is_slow = kind == JournalKind::Synced && ended_ns - began_ns >= SLOW_COMMIT_NS;
+        self.takes_turns = is_slow && commit.bytes <= REQUEST_COST_MIN_BYTES;
         let delay_ns = if kind == JournalKind::Synced { self.delay.after(commit) } else { 0 };
-        if gathers && commit.bytes < JOURNAL_GATHER_BELOW_BYTES {
+        if gathers && is_slow && commit.bytes < JOURNAL_GATHER_BELOW_BYTES {
             // Producers answer each acknowledgement with another batch, which may be a bit smaller.
             let longest = Duration::from_nanos((ended_ns - began_ns).min(JOURNAL_GATHER_MAX_NS));
             let bytes = commit.bytes.saturating_sub(JOURNAL_SMALL_ENTRY_BYTES - 1);

@@ -7,10 +7,8 @@ use std::{
 };
 
 use crate::{
-    io::{Disk, DiskFile, Env, OpenMode},
-    limits::{
-        DIRECT_ALIGNMENT_BYTES, JOURNAL_FILL_BYTES, JOURNAL_FILL_PAUSE, JOURNAL_FREE_SPACE_TIMES,
-    },
+    io::{Disk, DiskFile, Env, OpenMode, scheduler::IoClass},
+    limits::{DIRECT_ALIGNMENT_BYTES, JOURNAL_FILL_BYTES, JOURNAL_FREE_SPACE_TIMES},
     log::{
         format::{
             journal::{self, HEADER_BYTES, Header},
@@ -90,11 +88,14 @@ async fn fill<E: Env>(
     let mut at = 0;
     while at < bytes && !volume.journal(kind).is_closing() {
         let length = JOURNAL_FILL_BYTES.min(bytes - at);
-        file.write_zeros(at, length).await?;
-        at += length;
-        if at < bytes {
-            volume.env().sleep(JOURNAL_FILL_PAUSE).await;
+        if kind == JournalKind::Synced {
+            file.scheduled(IoClass::SegmentWrite).write_zeros(at, length).await?;
+        } else {
+            // This write goes to the page cache, on the shard's thread.
+            file.write_zeros(at, length).await?;
+            volume.env().yield_now().await;
         }
+        at += length;
     }
     // Without an fsync, the cached journal can stay in memory for good.
     if kind == JournalKind::Synced {

@@ -35,6 +35,9 @@ pub(crate) fn route<E: Env>(shared: &Rc<Shared<E>>, bytes: u64) {
     let volume = &shared.volume;
     let kind = JournalKind::of(&shared.state.borrow().settings);
     let journal = volume.journal(kind);
+    if shared.state.borrow().writer.is_catching_up() {
+        return bypass(shared, kind);
+    }
     if !journal.is_open() {
         if let Some((options, node)) = volume.journal_options()
             && journal.count_append(shared.env.monotonic_ns(), options.from_appends_per_s, node)
@@ -78,6 +81,10 @@ pub(crate) fn note_producer<E: Env>(shared: &Shared<E>, header: &Header) {
 
 /// Has a log's appends acknowledged from its segment, instead of from this kind of journal.
 fn bypass<E: Env>(shared: &Rc<Shared<E>>, kind: JournalKind) {
+    let end = shared.state.borrow().tail.end();
+    if shared.state.borrow_mut().writer.await_up_to(end) {
+        shared.changed.notify();
+    }
     match kind {
         JournalKind::Synced => flush::request(shared),
         JournalKind::Cached => writer::kick(shared),
