@@ -1,11 +1,13 @@
 //! A consumer that is far behind: what the broker reads for it, and how long it waits.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
 use millrace_tests::{
-    broker::{Broker, Options},
+    broker::{Broker, Options, fresh_folder},
     cluster_records::batch,
+    imitated::{Disk, Model},
     kernel::{Signal, disk_read_bytes},
+    mount::may_mount_with,
     wire::{ApiKey, Connection, produce_body, produced_at},
 };
 
@@ -32,6 +34,46 @@ fn start(options: Options, partitions: i32, topic: &[(&str, &str)]) -> Broker {
     broker
 }
 
+fn read_all(mut consumer: Consumer, partitions: i32, mut batches_left: usize) {
+    (0..partitions).for_each(|index| consumer.seek((TOPIC, index), 0));
+    while batches_left > 0 {
+        for (key, told) in consumer.fetch(FOR_EVER_MS, 1) {
+            for offset in told.offsets {
+                assert_eq!(offset, consumer.positions()[&key], "no batch is skipped");
+                consumer.seek(key, offset + 2);
+                batches_left -= 1;
+            }
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_device_with_a_long_latency_gets_many_reads_at_once() {
+    if !may_mount_with(&["mkfs.ext4", "losetup"]) {
+        return;
+    }
+    let model = Model { latency: Duration::from_millis(20), ..Model::SERVER };
+    for (partitions, batches, bytes) in [(1, 300, 400_000), (200, 1, 100_000)] {
+        let point = fresh_folder("imitated");
+        let disk = Disk::new(model, "ext4", 2048, point.path(), point.path()).expect("a disk");
+        let data_dir = Some(point.path().join("data"));
+        let options = Options { data_dir, ..Options::default() }.with_shards(1);
+        let mut broker = start(options, partitions, &[]);
+        (0..partitions).for_each(|index| append(broker.address(), index, batches, bytes));
+        broker.stop(Signal::Terminate);
+        broker.restart();
+        disk.take_counters();
+        let total = batches * partitions.unsigned_abs() as usize;
+        let consumer = Consumer::new(broker.address(), true).with_limits(50 * MIB, MIB);
+        read_all(consumer, partitions, total);
+        let counters = disk.take_counters();
+        let percent = 100 * counters.read_bytes / (total * bytes) as u64;
+        println!("{partitions} partitions: {percent} % were read; {counters:?}");
+        assert!(counters.most_in_flight >= 8 && percent <= 120);
+    }
+}
+
 /// Restarts a broker with this backlog, and reads it with several limits and numbers of shards.
 fn assert_reads_once(options: Options, partitions: i32, batches: usize) {
     const BATCH_BYTES: usize = 500_000;
@@ -39,27 +81,24 @@ fn assert_reads_once(options: Options, partitions: i32, batches: usize) {
     (0..partitions).for_each(|index| append(broker.address(), index, batches, BATCH_BYTES));
     let total = batches * partitions.unsigned_abs() as usize;
     // In the last two cases, each batch exceeds the limit of its partition.
-    let cases = [(1, MIB, MIB), (3, 5 * MIB, 900_000), (1, MIB, 1), (3, 50 * MIB, 300_000)];
+    let cases = [
+        (1, 50 * MIB, MIB),
+        (1, MIB, MIB),
+        (3, 5 * MIB, 900_000),
+        (1, MIB, 1),
+        (3, 50 * MIB, 300_000),
+    ];
     for (case @ (shards, all, each), has_session) in
-        cases.into_iter().zip([true, false, false, true])
+        cases.into_iter().zip([true, true, false, false, true])
     {
         broker.stop(Signal::Terminate);
         broker.restart_with_shards(shards);
-        let mut consumer = Consumer::new(broker.address(), has_session).with_limits(all, each);
-        (0..partitions).for_each(|index| consumer.seek((TOPIC, index), 0));
-        let (before, mut left) = (disk_read_bytes(broker.pid()).expect("it runs"), total);
-        while left > 0 {
-            for (key, told) in consumer.fetch(FOR_EVER_MS, 1) {
-                for offset in told.offsets {
-                    assert_eq!(offset, consumer.positions()[&key], "no batch is skipped");
-                    consumer.seek(key, offset + 2);
-                    left -= 1;
-                }
-            }
-        }
+        let consumer = Consumer::new(broker.address(), has_session).with_limits(all, each);
+        let before = disk_read_bytes(broker.pid()).expect("it runs");
+        read_all(consumer, partitions, total);
         let read = disk_read_bytes(broker.pid()).expect("it runs") - before;
         let percent = 100 * read / (total * BATCH_BYTES) as u64;
-        assert!((90..130).contains(&percent), "{case:?}: it has read {percent}% of the backlog");
+        assert!((90..=120).contains(&percent), "{case:?}: it has read {percent}% of the backlog");
     }
 }
 
