@@ -319,6 +319,21 @@ fn a_log_that_catches_up_waits_behind_readers_until_an_acknowledgement_needs_it(
     }
 }
 
+fn shrink_window(world: &World) {
+    let (disk, env) = (world.volume.disk().clone(), world.sim.env());
+    world.sim.block_on(async move {
+        for _ in 0..12 {
+            let grant = disk.scheduler().admit(Request::write(IoClass::Background, 0)).await;
+            let slow = || async {
+                env.sleep(Duration::from_millis(50)).await;
+                Ok(())
+            };
+            disk.scheduler().run(Some(grant), slow).await.expect("it cannot fail");
+        }
+    });
+    assert_eq!(world.volume.health().window_bytes(), crate::limits::DEVICE_WINDOW_BYTES.0);
+}
+
 /// The first batch fills a write of its own, and the second ends in the same block.
 #[test]
 fn a_split_write_of_a_backlog_ends_with_a_batch_and_stores_no_old_memory() {
@@ -328,6 +343,7 @@ fn a_split_write_of_a_backlog_ends_with_a_batch_and_stores_no_old_memory() {
     let mut used: Vec<_> = sizes.into_iter().filter_map(|bytes| world.pool.take(bytes)).collect();
     used.iter_mut().for_each(|buffer| _ = buffer.append(&vec![0xee; 1 << 20]));
     drop(used);
+    shrink_window(&world);
     log.catch_up_to(Offset(1_000));
     for bytes in [1_100_000, 10] {
         world.send(&log, &[&vec![7; bytes]], &BatchOptions::default()).expect("taken");

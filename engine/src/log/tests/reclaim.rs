@@ -221,17 +221,17 @@ fn a_file_that_is_cut_under_a_reader_of_a_deleted_log_is_no_damage() {
     let world = World::fresh();
     let log = large_log(&world, 0);
     let Read::Cold(cold) = log.read(Offset(0), 7 * MIB, end(&log)) else { panic!("evicted") };
-    let (reader, env, disk) = (log.clone(), world.sim.env(), world.sim.disk());
+    let (reader, env) = (log.clone(), world.sim.env());
     let read = world.sim.block_on(async move {
+        // The reader opens the file, and then waits for the disk until the log is deleted.
+        let filling = Request::read(IoClass::Background, 1 << 30);
+        let busy = log.shared.disk().scheduler().admit(filling).await;
         env.clone().spawn(async move {
-            let reads_before = disk.reads();
-            while disk.reads() < reads_before + 2 {
-                env.yield_now().await;
-            }
-            // Otherwise the parallel reads would complete before the deletion.
-            let filling = Request::read(IoClass::Background, 1 << 30);
-            let _busy = log.shared.disk().scheduler().admit(filling).await;
+            env.sleep(Duration::from_millis(1)).await;
             log.delete().await.expect("deleted");
+            // Its files are cut in the background.
+            env.sleep(Duration::from_millis(100)).await;
+            drop(busy);
         });
         reader.read_cold(cold).await
     });
