@@ -97,7 +97,7 @@ struct Queue<W> {
     virtual_time: u64,
 }
 
-/// The queues of one device. `W` stands for whoever waits.
+/// The queues of one device. `W` is the handle that wakes a waiting task.
 pub(super) struct Policy<W> {
     queues: [Queue<W>; IoClass::NAMES.len()],
     virtual_time: u64,
