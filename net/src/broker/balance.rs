@@ -17,15 +17,19 @@ use crate::limits::{NEW_CONNECTION_PERCENT, SHARD_LOAD_PERIOD_NS};
 
 /// The recent CPU use of each shard, in percent. Clones share it.
 #[derive(Clone)]
-pub(super) struct ShardLoads(Arc<[AtomicU64]>);
+pub(super) struct ShardLoads {
+    percents: Arc<[AtomicU64]>,
+    /// A shard that waits for a shared CPU looks idle, so such shards report nothing.
+    shares_cpus: bool,
+}
 
 impl ShardLoads {
-    pub(super) fn new(shards: usize) -> Self {
-        Self((0..shards).map(|_| AtomicU64::new(0)).collect())
+    pub(super) fn new(shards: usize, shares_cpus: bool) -> Self {
+        Self { percents: (0..shards).map(|_| AtomicU64::new(0)).collect(), shares_cpus }
     }
 
     fn of(&self, shard: ShardId) -> &AtomicU64 {
-        &self.0[usize::from(shard.0)]
+        &self.percents[usize::from(shard.0)]
     }
 
     /// A function that `shard` calls regularly with the monotonic time and its thread's CPU time.
@@ -33,7 +37,7 @@ impl ShardLoads {
         let mut sample = None;
         move |now_ns, cpu_ns| {
             let (then_ns, used_ns) = *sample.get_or_insert((now_ns, cpu_ns));
-            if now_ns >= then_ns + SHARD_LOAD_PERIOD_NS {
+            if !self.shares_cpus && now_ns >= then_ns + SHARD_LOAD_PERIOD_NS {
                 self.of(shard).store((cpu_ns - used_ns) * 100 / (now_ns - then_ns), Relaxed);
                 sample = Some((now_ns, cpu_ns));
             }
@@ -79,7 +83,10 @@ mod tests {
 
     /// The shards that get `count` connections, which arrive `apart_ms` from each other.
     fn picks(percents: [u64; 3], count: u64, apart_ms: u64) -> Vec<u16> {
-        let loads = ShardLoads::new(3);
+        picks_with(ShardLoads::new(3, false), percents, count, apart_ms)
+    }
+
+    fn picks_with(loads: ShardLoads, percents: [u64; 3], count: u64, apart_ms: u64) -> Vec<u16> {
         for (shard, percent) in (0..3).zip(percents) {
             let mut report = loads.clone().reporter(ShardId(shard));
             report(5, 7);
@@ -94,6 +101,11 @@ mod tests {
         for apart_ms in [0, 300, 600, 5_000] {
             assert_eq!(picks([60, 40, 55], 7, apart_ms), [0, 1, 2, 0, 1, 2, 0]);
         }
+    }
+
+    #[test]
+    fn shards_that_share_cpus_always_take_turns() {
+        assert_eq!(picks_with(ShardLoads::new(3, true), [90, 10, 5], 6, 400), [0, 1, 2, 0, 1, 2]);
     }
 
     #[test]

@@ -188,7 +188,7 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
         last_uploads: Arc::default(),
         offline: OfflinePartitions::default(),
         connection_counts: ConnectionCounts::new(&config),
-        loads: balance::ShardLoads::new(options.shards),
+        loads: balance::ShardLoads::new(options.shards, options.allow_shared_cpus),
         scrubber: Scrubber::default(),
         rates: NodeRates::default(),
         quotas: quota_settings(&config.quotas),

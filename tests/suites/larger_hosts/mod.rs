@@ -16,7 +16,7 @@ const METRICS_LISTENER: &str = "millrace.metrics.listener";
 const NO_LAG: (&str, &str) = ("millrace.metrics.lag.interval.ms", "0");
 
 /// Writes a record to each of `partitions` from each shard of a broker, and returns their number.
-/// Shards that are equally busy get new connections in turn, so nobody else may connect meanwhile.
+/// Shards that share CPUs get new connections in turn, so nobody else may connect meanwhile.
 fn produce_from_each_shard(
     broker: SocketAddr,
     shards: u64,
