@@ -65,11 +65,15 @@ fn check_bytes_for_a_stalled_disk(mut cluster: Cluster, expected: Range<u64>) {
     }
     let filter = format!("sport = :{}", peer_port(cluster.node(1)));
     let sent = || socket_figures(&filter, "bytes_acked:").into_iter().max().unwrap_or(0);
-    let settled = |least| {
+    // A stalled node is silent too. Sending has stopped once the leader only answers a keepalive.
+    let settled = |least: u64| {
         eventually(&format!("{least} bytes are sent"), || {
-            let before = sent();
-            thread::sleep(Duration::from_millis(500));
-            Some(sent()).filter(|now| before >= least && *now < before + 10_000)
+            let before = Some(sent()).filter(|bytes| *bytes >= least)?;
+            let after = eventually("the leader answers a keepalive", || {
+                thread::sleep(Duration::from_millis(500));
+                Some(sent()).filter(|bytes| *bytes > before)
+            });
+            (after < before + 10_000).then_some(after)
         })
     };
     // The throttle lets one batch of each partition pass.
@@ -79,7 +83,9 @@ fn check_bytes_for_a_stalled_disk(mut cluster: Cluster, expected: Range<u64>) {
     let large = settled(before + expected.start) - before;
     assert!(expected.contains(&large), "{large} bytes wait for the disk, not {expected:?}");
     alter(&mut cluster, &["--topic", "small", "--delete-config", THROTTLED]);
-    settled(before + large + 4 * BATCH_BYTES as u64);
+    let others = before + 4 * BATCH_BYTES as u64;
+    let large = settled(others + large) - others;
+    assert!(expected.contains(&large), "{large} bytes wait in the end, not {expected:?}");
 }
 
 #[test]

@@ -72,8 +72,12 @@ fn explicit_socket_buffers_apply_to_replication() {
     cluster.create_topic("orders", &[&[1, 2]], &[]);
     cluster.append("orders", &[("key", "value")]);
     let port = peer_port(cluster.node(1));
-    assert!(socket_figures(&format!("sport = :{port}"), "tb").contains(&380_000));
-    assert!(socket_figures(&format!("dport = :{port}"), "rb").contains(&360_000));
+    // A stall of the host can close the link for a moment.
+    for (end, name, bytes) in [("sport", "tb", 380_000), ("dport", "rb", 360_000)] {
+        eventually(&format!("a link has {name}{bytes}"), || {
+            socket_figures(&format!("{end} = :{port}"), name).contains(&bytes).then_some(())
+        });
+    }
 }
 
 /// The connections of each shard, once they add up to `total`.
