@@ -1,6 +1,10 @@
 //! An operator changes a running cluster with `millrace cluster` and with Kafka's own tools.
 
-use std::{fs, net::SocketAddr, time::Instant};
+use std::{
+    fs,
+    net::SocketAddr,
+    time::{Duration, Instant},
+};
 
 use millrace_net::client::admin::{NewTopic, Resource};
 use millrace_tests::{
@@ -300,7 +304,7 @@ impl ConsumerContext for Received {}
 fn consumer_in(rack: &str, broker: SocketAddr) -> BaseConsumer<Received> {
     let mut config = librdkafka(&broker.to_string());
     config.set("group.id", "unused").set("enable.auto.commit", "false").set("client.rack", rack);
-    config.set("statistics.interval.ms", "20").set("fetch.error.backoff.ms", "20");
+    config.set("statistics.interval.ms", "500").set("fetch.error.backoff.ms", "20");
     let consumer: BaseConsumer<Received> =
         config.create_with_context(Received::default()).expect("a consumer");
     let mut list = TopicPartitionList::new();
@@ -308,6 +312,22 @@ fn consumer_in(rack: &str, broker: SocketAddr) -> BaseConsumer<Received> {
     consumer.fetch_metadata(Some(TOPIC), TIMEOUT).expect("metadata");
     consumer.assign(&list).expect("an assignment");
     consumer
+}
+
+/// Statistics overtake records in librdkafka's queue, so a series of short polls may see no record.
+fn next_offset(consumer: &BaseConsumer<Received>) -> i64 {
+    let polled = || consumer.poll(TIMEOUT)?.ok();
+    eventually("a record arrives", || Some(rdkafka::Message::offset(&polled()?)))
+}
+
+/// Whether `node` alone has sent more than `bytes`, once all brokers together have.
+fn has_sent(consumer: &BaseConsumer<Received>, node: i32, bytes: u64) -> bool {
+    eventually("the statistics include all records", || {
+        assert!(consumer.poll(Duration::from_millis(100)).is_none());
+        let received = consumer.context().0.lock().expect("no holder panics");
+        let total: u64 = received.iter().map(|it| it.1).sum();
+        (total > bytes).then(|| received.iter().any(|it| it.0 == node && it.1 > bytes))
+    })
 }
 
 #[test]
@@ -329,23 +349,20 @@ fn replicas_span_racks_and_a_consumer_reads_from_its_own() {
     cluster.create_topic(TOPIC, &[&[1, 2, 3]], &[]);
     let value = "x".repeat(500_000);
     cluster.append(TOPIC, &[("", &value)]);
-    let consumer = consumer_in("west", cluster.node(1).address());
-    let next = || {
-        let polled = || consumer.poll(std::time::Duration::from_millis(20))?.ok();
-        eventually("a record arrives", || Some(rdkafka::Message::offset(&polled()?)))
-    };
-    assert_eq!(next(), 0);
-    cluster.append(TOPIC, &[("", &value)]);
-    assert_eq!(next(), 1);
-    eventually("the follower has sent both records", || {
-        assert!(consumer.poll(std::time::Duration::ZERO).is_none());
-        let received = consumer.context().0.lock().expect("no holder panics");
-        received.iter().any(|(node, bytes)| *node == 3 && *bytes > 1_000_000).then_some(())
+    let mut end = 1_i64;
+    // The leader serves the records itself while a stall has closed the follower's link.
+    let consumer = eventually("the follower sends a consumer all records", || {
+        let consumer = consumer_in("west", cluster.node(1).address());
+        (0..end).for_each(|offset| assert_eq!(next_offset(&consumer), offset));
+        cluster.append(TOPIC, &[("", &value)]);
+        assert_eq!(next_offset(&consumer), end);
+        end += 1;
+        has_sent(&consumer, 3, end.unsigned_abs() * 500_000).then_some(consumer)
     });
     cluster.node(3).kill();
     cluster.wait_for_isr(TOPIC, &[1, 2]);
     cluster.append(TOPIC, &[("", "last")]);
-    assert_eq!(next(), 2, "the consumer returns to the leader");
+    assert_eq!(next_offset(&consumer), end, "the consumer returns to the leader");
 }
 
 #[test]
