@@ -29,7 +29,7 @@ impl std::error::Error for Cancelled {}
 /// A new pair.
 #[must_use]
 pub fn channel<T: Send>() -> (Sender<T>, Receiver<T>) {
-    let cell = Arc::new(Mutex::new(Cell { value: None, sender_gone: false, waiter: None }));
+    let cell = Arc::new(Mutex::new(Cell::EMPTY));
     (Sender { cell: cell.clone() }, Receiver { cell, seat: None })
 }
 
@@ -37,6 +37,10 @@ struct Cell<T> {
     value: Option<T>,
     sender_gone: bool,
     waiter: Option<Waiter>,
+}
+
+impl<T> Cell<T> {
+    const EMPTY: Self = Self { value: None, sender_gone: false, waiter: None };
 }
 
 /// Whom to wake.
@@ -124,6 +128,14 @@ impl<T: Send> Receiver<T> {
             Some(value) => Some(Ok(value)),
             None => cell.sender_gone.then_some(Err(Cancelled)),
         }
+    }
+
+    /// A new pair in the same memory, unless the sender still exists.
+    pub(crate) fn reopen(self) -> Option<(Sender<T>, Self)> {
+        let mut cell = self.cell.clone();
+        drop(self);
+        *Arc::get_mut(&mut cell)? = Mutex::new(Cell::EMPTY);
+        Some((Sender { cell: cell.clone() }, Self { cell, seat: None }))
     }
 
     fn seat(&mut self, shard: &Local, waker: &Waker) -> usize {

@@ -10,6 +10,7 @@ mod tests;
 mod window;
 
 use std::{
+    cell::RefCell,
     fmt, io,
     pin::Pin,
     rc::Rc,
@@ -118,6 +119,8 @@ pub(crate) struct Scheduler {
     meter: Arc<Meter>,
     monotonic_ns: Box<dyn Fn() -> u64>,
     sleep_for_stall: Box<dyn Fn() -> Sleep>,
+    /// Unused channels for grants, at most as many as have been in use at once.
+    channels: RefCell<Vec<(Waiter, oneshot::Receiver<Grant>)>>,
 }
 
 impl fmt::Debug for Scheduler {
@@ -135,7 +138,7 @@ impl Scheduler {
             Box::pin(async move { clock.sleep(DEVICE_STALL).await })
         });
         let monotonic_ns = Box::new(move || clock.monotonic_ns());
-        Self { device, meter, monotonic_ns, sleep_for_stall }
+        Self { device, meter, monotonic_ns, sleep_for_stall, channels: RefCell::default() }
     }
 
     /// The bytes in flight that keep the device busy.
@@ -144,18 +147,34 @@ impl Scheduler {
     }
 
     /// Waits until `request` may start. The caller must not wait for anything else before it does.
-    pub(crate) async fn admit(&self, request: Request) -> Grant {
-        let ((waiter, mut granted), since_ns) = (oneshot::channel(), (self.monotonic_ns)());
+    pub(crate) fn admit(&self, request: Request) -> impl Future<Output = Grant> {
+        self.wait(request, &self.sleep_for_stall)
+    }
+
+    /// As [`Scheduler::admit`], but it allocates nothing if it has to wait.
+    pub(crate) fn admit_unboxed(
+        &self,
+        request: Request,
+        clock: &impl Clock,
+    ) -> impl Future<Output = Grant> {
+        self.wait(request, || clock.sleep(DEVICE_STALL))
+    }
+
+    async fn wait<F: Future<Output = ()>>(&self, request: Request, sleep: impl Fn() -> F) -> Grant {
+        let (waiter, mut granted) =
+            self.channels.borrow_mut().pop().unwrap_or_else(oneshot::channel);
+        let since_ns = (self.monotonic_ns)();
         self.device.post(Event::Requested(request, waiter), since_ns);
         let (mut grant, mut now_ns) = (granted.try_take(), since_ns);
         while grant.is_none() {
-            grant = race(&mut granted, (self.sleep_for_stall)()).await;
+            grant = race(&mut granted, sleep()).await;
             now_ns = (self.monotonic_ns)();
             if grant.is_none() {
                 self.device.post(Event::TimePassed, now_ns);
             }
         }
         self.meter.count_wait(request.class() as usize, now_ns - since_ns);
+        self.channels.borrow_mut().extend(granted.reopen());
         grant.and_then(Result::ok).expect("the policy keeps a request that is awaited")
     }
 

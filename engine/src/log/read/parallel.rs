@@ -1,20 +1,17 @@
 //! Reads a range of a file with as many requests in flight as the device's scheduler allows.
 
-use std::{
-    ops::Range,
-    rc::{Rc, Weak},
-};
+use std::{ops::Range, rc::Rc};
 
 use crate::{
     io::{
         DiskFile, Env,
         buf::Pool,
-        scheduler::{IoClass, Request},
+        scheduler::{Grant, IoClass, Request},
     },
     limits::{PARALLEL_READ_BYTES, READ_CHUNK_BYTES},
     log::state::{
         FileOf, Shared,
-        pieces::{Piece, Pieces},
+        pieces::{Pieces, Reading, Span, Submitter},
         volume::Volume,
     },
 };
@@ -31,32 +28,46 @@ pub(crate) fn start<E: Env>(
     let range = pieces.end().unwrap_or(wanted.start)..end;
     let fits = |count: &usize| shared.pool.leaves_reserve(count * READ_CHUNK_BYTES);
     let most = (1..=PARALLEL_READ_BYTES / READ_CHUNK_BYTES).take_while(fits).count();
-    let added = pieces.extend(range, most, shared.volume.read_ahead().piece_count());
-    if !added.is_empty() {
-        let (volume, pool) = (shared.volume.clone(), shared.pool.clone());
-        shared.env.spawn(submit(volume, pool, file.clone(), class, added));
+    let count = shared.volume.read_ahead().piece_count();
+    if let Some(submitter) = pieces.extend(range, class, most, count) {
+        let (volume, pool, file) = (shared.volume.clone(), shared.pool.clone(), file.clone());
+        shared.env.spawn_unboxed(Source { volume, pool, file }.submit(submitter));
     }
 }
 
-/// Queues one piece at a time, so that a short read never waits for all of a long one.
-async fn submit<E: Env>(
+/// What a task needs to read pieces.
+struct Source<E: Env> {
     volume: Volume<E>,
     pool: Pool,
     file: Rc<FileOf<E>>,
-    class: IoClass,
-    pieces: Vec<Weak<Piece>>,
-) {
-    for piece in pieces {
-        let Some((at, length)) = piece.upgrade().map(|piece| piece.span()) else { continue };
-        let grant = volume.disk().scheduler().admit(Request::read(class, length)).await;
-        let (own, pool, file) = (volume.clone(), pool.clone(), file.clone());
-        volume.env().spawn(async move {
-            let Some(piece) = piece.upgrade() else { return };
-            if !pool.leaves_reserve(READ_CHUNK_BYTES) {
-                return piece.end(None);
+}
+
+impl<E: Env> Source<E> {
+    /// Queues one piece at a time, so that a short read never waits for all of a long one. Each
+    /// piece but the last gets a task of its own.
+    async fn submit(self, submitter: Submitter) {
+        let (env, scheduler) = (self.volume.env(), self.volume.disk().scheduler());
+        while let Some(span) = submitter.next() {
+            let grant = scheduler.admit_unboxed(Request::read(span.class, span.length), env).await;
+            let Some(piece) = submitter.start(span) else { continue };
+            if submitter.next().is_none() {
+                drop(submitter);
+                // The earlier pieces go first, so that the device sees them in order.
+                env.yield_now().await;
+                return self.read(piece, grant).await;
             }
-            let read = own.disk().scheduler().run(Some(grant), || file.read_at(at, length));
-            piece.end(read.await.ok());
-        });
+            let (volume, pool, file) = (self.volume.clone(), self.pool.clone(), self.file.clone());
+            env.spawn_unboxed(Self { volume, pool, file }.read(piece, grant));
+        }
+    }
+
+    async fn read(self, piece: Reading, grant: Grant) {
+        if !self.pool.leaves_reserve(READ_CHUNK_BYTES) {
+            return piece.end(None);
+        }
+        let Span { at, length, .. } = piece.span();
+        let read =
+            self.volume.disk().scheduler().run(Some(grant), || self.file.read_at(at, length));
+        piece.end(read.await.ok());
     }
 }
