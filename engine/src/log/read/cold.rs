@@ -47,11 +47,6 @@ pub(crate) async fn read_cold<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead) ->
     if let Some(cache) = shared.volume.record_cache().filter(|_| !chain.is_empty()) {
         cache.count_miss(chain.len(), bytes_between(shared, read.from, Offset(i64::MAX)));
     }
-    if chain.len() >= READ_CHUNK_BYTES {
-        // What was read ahead waits for nothing: the checksums of a whole fetch were compared in
-        // one go.
-        shared.env.yield_now().await;
-    }
     Ok(chain)
 }
 

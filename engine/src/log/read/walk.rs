@@ -133,12 +133,13 @@ impl<'a, E: Env> Walk<'a, E> {
             }
         }
         assert!(self.source.position + end as u64 <= self.source.size, "within the segment");
-        self.intact_part(first, end)
+        self.intact_part(first, end).await
     }
 
     /// The batches from `first` to `end` of the chain, or those before one with a wrong checksum.
-    fn intact_part(&mut self, first: usize, end: usize) -> io::Result<Chain> {
-        let (mut at, mut offsets) = (first, self.from..self.from);
+    /// What was read ahead needs no wait, so this yields to keep producers from queueing behind it.
+    async fn intact_part(&mut self, first: usize, end: usize) -> io::Result<Chain> {
+        let (mut at, mut offsets, mut yielded_at) = (first, self.from..self.from, first);
         while at < end {
             let header = Header::from_chain(&self.chain, at).expect("it was walked over");
             let payload = self.chain.sub(at + HEADER_BYTES..at + header.size_bytes());
@@ -152,6 +153,10 @@ impl<'a, E: Env> Walk<'a, E> {
             }
             at += header.size_bytes();
             offsets = offsets.start.min(header.base_offset)..header.next_offset();
+            if at - yielded_at >= READ_CHUNK_BYTES {
+                yielded_at = at;
+                self.shared.env.yield_now().await;
+            }
         }
         assert!(at <= end, "an answer ends with a batch");
         let Source { base, generation, position, .. } = self.source;
