@@ -332,6 +332,10 @@ pub(crate) const CACHE_CHECK_INTERVAL_MS: u64 = 500;
 /// The memory of deleted batches is freed after so many of these checks, unless it is reused first.
 pub(crate) const CACHE_UNUSED_CHECKS: u64 = 120;
 
+/// A record cache grows for a reader until it has been silent for so many of these checks. That
+/// outlasts a consumer's restart or a rebalance.
+pub(crate) const CACHE_READER_CHECKS: u64 = 120;
+
 /// Runs of batches that a record cache frees before it lets other tasks run.
 pub(crate) const CACHE_TRIM_RUNS: usize = 8;
 

@@ -85,10 +85,14 @@ pub(crate) fn read<E: Env>(
     max_bytes: usize,
     up_to: Offset,
 ) -> Read {
-    match read_tail(shared, from, max_bytes, up_to) {
+    let read = match read_tail(shared, from, max_bytes, up_to) {
         Read::Cold(cold) => read_cached(shared, cold).map_or(Read::Cold(cold), Read::Ready),
         other => other,
+    };
+    if let (Read::Ready(_) | Read::Empty, Some(cache)) = (&read, shared.volume.record_cache()) {
+        cache.note_reader(shared.key, from);
     }
+    read
 }
 
 /// As [`read`], but everything before the tail is a cold read, even if it is in the record cache.

@@ -269,6 +269,7 @@ impl<E: Env> Drop for PathGuard<E> {
 impl<E: Env> Drop for Shared<E> {
     fn drop(&mut self) {
         self.forget_all_cached();
+        self.volume.record_cache().inspect(|cache| cache.forget_reader(self.key));
     }
 }
 

@@ -9,7 +9,9 @@ use super::{
 use crate::{
     error::Kind,
     io::{Spawn, cache_budget::CacheBudget},
-    limits::{CACHE_CHECK_INTERVAL_MS, CACHE_INITIAL_BYTES, CACHE_UNUSED_CHECKS},
+    limits::{
+        CACHE_CHECK_INTERVAL_MS, CACHE_INITIAL_BYTES, CACHE_READER_CHECKS, CACHE_UNUSED_CHECKS,
+    },
     log::{CacheStatistics, format::names},
 };
 
@@ -79,6 +81,26 @@ fn the_cache_grows_only_with_time_or_for_a_reader_that_it_has_missed() {
     assert!((2..=5).contains(&grown_mib(8)));
     (0..16).for_each(|offset| _ = world.read(&log, Offset(offset), 1));
     assert!((2..=5).contains(&grown_mib(8)));
+}
+
+#[test]
+fn the_cache_grows_for_a_reader_that_falls_behind_until_it_is_silent_for_too_long() {
+    let (world, _) = with_cache(Sim::new(SEED), 1024 * MIB);
+    let (log, _) = world.open(&Settings { segment_bytes: 4 << 20, ..Settings::default() });
+    let write = |mib| (0..4 * mib).for_each(|_| _ = world.append(&log, &[&vec![7; 250_000]]));
+    let is_in_memory = |at| matches!(log.read(Offset(at), 1, end(&log)), Read::Ready(_));
+    let initial_mib = CACHE_INITIAL_BYTES / MIB;
+    assert!(matches!(log.read(Offset(0), 1, Offset(0)), Read::Empty));
+    write(initial_mib + 16);
+    assert!(is_in_memory(0) && is_in_memory(16));
+
+    write(8);
+    assert!(!is_in_memory(0) && is_in_memory(16), "what the reader has passed is evicted");
+
+    let checks = u32::try_from(CACHE_READER_CHECKS + 2).expect("small");
+    world.sim.advance(Duration::from_millis(CACHE_CHECK_INTERVAL_MS) * checks);
+    write(initial_mib + 16);
+    assert!(!is_in_memory(16));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! How far one part of a record cache may grow. Beyond that size it reuses its oldest buffers.
 //!
 //! The kernel clears each new page, which costs more than the rest of an append. So a cache grows
-//! at a pace that no producer notices, and faster only for readers that it could have served.
+//! at a pace that no producer notices, and faster only for readers that are behind.
 
 use crate::limits::{CACHE_GROWTH_PER_CHECK_BYTES, CACHE_INITIAL_BYTES};
 

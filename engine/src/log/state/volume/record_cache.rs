@@ -15,6 +15,8 @@ use std::{
     sync::Arc,
 };
 
+use rustc_hash::FxHashMap;
+
 use super::cache_target::CacheTarget;
 use crate::{
     batch::Header,
@@ -22,13 +24,13 @@ use crate::{
         buf::{Chain, Slice},
         cache_budget::CacheAccount,
     },
-    limits::{CACHE_RUN_MIN_BYTES, CACHE_UNUSED_CHECKS, READ_CHUNK_BYTES},
+    limits::{CACHE_READER_CHECKS, CACHE_RUN_MIN_BYTES, CACHE_UNUSED_CHECKS, READ_CHUNK_BYTES},
     log::event::Event,
     types::Offset,
 };
 
 /// Names an open log within its volume. A log that is opened again gets another key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct LogKey(u64);
 
 /// A log, and an offset in it.
@@ -69,6 +71,8 @@ struct Runs {
     targets: [CacheTarget; 2],
     /// In their original order, so that the buffers of one huge page are freed together.
     unused: BTreeMap<u64, Unused>,
+    /// The offset and the check of each log's last read from memory.
+    readers: FxHashMap<LogKey, (Offset, u64)>,
     last_number: u64,
     checks: u64,
 }
@@ -183,6 +187,20 @@ impl RecordCache {
         }
     }
 
+    /// Notes that a reader at `from` has needed no disk. If it falls behind, the cache grows
+    /// instead of evicting the written batches that it has yet to read.
+    pub(crate) fn note_reader(&self, log: LogKey, from: Offset) {
+        let runs = &mut *self.runs.borrow_mut();
+        // A reader of old data may never reach them.
+        if runs.holding(log, from).is_none_or(|(_, run)| run.origin == Origin::Tail) {
+            runs.readers.insert(log, (from, runs.checks));
+        }
+    }
+
+    pub(crate) fn forget_reader(&self, log: LogKey) {
+        self.runs.borrow_mut().readers.remove(&log);
+    }
+
     /// Whole batches from the one that holds `from` on, which end at or before `up_to`. They fit
     /// into `max_bytes`, except for the first. `None` if there is none in memory.
     pub(crate) fn read(
@@ -254,6 +272,10 @@ impl RecordCache {
             let weight = if origin == Origin::Tail && !self.account.has_room_for_written(bytes) {
                 runs.evict(Origin::Tail)
             } else if !runs.targets[origin as usize].has_room(bytes) {
+                if origin == Origin::Tail && runs.is_oldest_written_awaited() {
+                    runs.targets[origin as usize].grow(READ_CHUNK_BYTES);
+                    continue;
+                }
                 runs.evict(origin)
             } else if !self.account.has_room_for_rest(rest_bytes) {
                 runs.evict_unused()
@@ -295,14 +317,23 @@ impl RecordCache {
 
 impl Runs {
     fn new(account: Arc<CacheAccount>) -> Self {
-        let (by_place, queues, targets, unused) = Default::default();
-        Self { account, by_place, queues, targets, unused, last_number: 0, checks: 0 }
+        let (by_place, queues, targets, unused, readers) = Default::default();
+        Self { account, by_place, queues, targets, unused, readers, last_number: 0, checks: 0 }
     }
 
     /// The run that serves `offset`, and the first offset that it serves.
     fn holding(&self, log: LogKey, offset: Offset) -> Option<(Offset, &Run)> {
         let (&(owner, first), run) = self.by_place.range(..=(log, offset)).next_back()?;
         (owner == log && offset < run.end).then_some((first, run))
+    }
+
+    /// Whether a recent reader has yet to read the written run that would be evicted next.
+    fn is_oldest_written_awaited(&self) -> bool {
+        self.queues[Origin::Tail as usize].first_key_value().is_some_and(|(_, place)| {
+            self.readers.get(&place.0).is_some_and(|(from, check)| {
+                *from < self.by_place[place].end && self.checks - check <= CACHE_READER_CHECKS
+            })
+        })
     }
 
     fn insert(
