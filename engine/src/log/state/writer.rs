@@ -54,6 +54,10 @@ impl Writer {
         std::mem::replace(&mut self.catch_up_end, end) > self.end && !self.is_catching_up()
     }
 
+    pub(crate) fn catch_up_end(&self) -> Offset {
+        self.catch_up_end
+    }
+
     pub(crate) fn is_catching_up(&self) -> bool {
         self.end < self.catch_up_end
     }

@@ -1,6 +1,7 @@
 //! Tests of the log over the fake disk, one story each.
 
 mod age;
+mod catching_up;
 pub(super) mod compaction;
 pub(super) mod damage;
 mod durability;

@@ -11,6 +11,9 @@
 //! whole group. Each file gets its own fsync, all of them concurrently, if the device flush does
 //! not cover all files, or if a log wrote into space that was reserved but not zero-filled.
 //!
+//! A second task runs the fsyncs of logs that catch up with a leader, so that no commit waits for
+//! them.
+//!
 //! Bulk writes take turns with the flushes. Each log then writes all that has gathered in one
 //! request, and one flush covers a write of every log. Small writes never wait for a flush.
 //!
@@ -31,7 +34,11 @@ use crate::{
         event::Event,
         state::{
             FileOf, Shared, State,
-            volume::{Volume, flush_queue::Group},
+            tasks::flusher::FlushGroup,
+            volume::{
+                Volume,
+                flush_queue::{FlushQueue, Group},
+            },
         },
     },
     planted::{AnyBug, is_planted},
@@ -121,49 +128,63 @@ pub(crate) fn request_written<E: Env>(shared: &Rc<Shared<E>>) {
 }
 
 fn enqueue_if_due<E: Env>(shared: &Rc<Shared<E>>) {
-    let is_due = is_flush_due(&shared.state.borrow());
-    if !is_due || !shared.state.borrow_mut().tasks.flusher.try_enqueue() {
+    let mut state = shared.state.borrow_mut();
+    if !is_flush_due(&state) {
         return;
     }
-    if shared.volume.flush_queue().push(shared) {
-        shared.volume.env().spawn(run(shared.volume.clone()));
+    // A device flush costs no more if it covers another log, and a volume has one at a time.
+    let is_apart = state.offsets.durable_end() < state.writer.catch_up_end()
+        && (state.tasks.flusher.needs_file_sync()
+            || shared.disk().flush_scope() == FlushScope::File);
+    let group = if is_apart { FlushGroup::CatchUp } else { FlushGroup::Commits };
+    if !state.tasks.flusher.try_enqueue(group) {
+        return;
+    }
+    drop(state);
+    if shared.volume.flush_queue(group).push(shared) {
+        shared.volume.env().spawn(run(shared.volume.clone(), group));
     }
 }
 
 /// Runs for as long as the shard lives, so that no request pays for spawning a task.
-async fn run<E: Env>(volume: Volume<E>) {
+async fn run<E: Env>(volume: Volume<E>, group: FlushGroup) {
+    let queue = volume.flush_queue(group);
     loop {
-        flush_groups(&volume).await;
-        volume.flush_queue().wait_for_work().await;
+        flush_groups(&volume, queue).await;
+        queue.wait_for_work().await;
     }
 }
 
-async fn flush_groups<E: Env>(volume: &Volume<E>) {
+async fn flush_groups<E: Env>(volume: &Volume<E>, queue: &FlushQueue<E>) {
     let mut group = Group::new();
     loop {
         // Completions reaped in this turn join the group.
         volume.env().yield_now().await;
-        let _turn = volume.flush_queue().flush_turn().await;
-        volume.flush_queue().take_group(&mut group);
+        let _turn = queue.flush_turn().await;
+        queue.take_group(&mut group);
         if group.is_empty() {
             return;
         }
         group.iter().for_each(|log| begin(log));
         let _in_flight = volume.disk().metering().begin_flush();
-        flush_group(volume, &mut group).await;
+        flush_group(volume, queue, &mut group).await;
     }
 }
 
 /// Flushes what the group's logs have written and tells them, or fails them all.
-async fn flush_group<E: Env>(volume: &Volume<E>, group: &mut Group<E>) {
-    match flush(volume, group).await {
+async fn flush_group<E: Env>(volume: &Volume<E>, queue: &FlushQueue<E>, group: &mut Group<E>) {
+    match flush(volume, queue, group).await {
         Ok(()) => group.drain(..).for_each(|log| end(&log)),
         Err(error) => volume.fail(&error.to_string()),
     }
     group.clear();
 }
 
-async fn flush<E: Env>(volume: &Volume<E>, group: &[Rc<Shared<E>>]) -> io::Result<()> {
+async fn flush<E: Env>(
+    volume: &Volume<E>,
+    queue: &FlushQueue<E>,
+    group: &[Rc<Shared<E>>],
+) -> io::Result<()> {
     let covers_all = volume.disk().flush_scope() == FlushScope::Disk;
     let (mut alone, mut first_covered) = (Vec::new(), None);
     for log in group {
@@ -179,7 +200,7 @@ async fn flush<E: Env>(volume: &Volume<E>, group: &[Rc<Shared<E>>]) -> io::Resul
     }
     if let Some(first) = first_covered {
         volume.disk().flush_for(&first.dir).await?;
-        volume.flush_queue().count_device_flush();
+        queue.count_device_flush();
     }
     // Another shard's failed flush may have taken our writes' only error with it.
     volume.health().admit()
@@ -252,6 +273,8 @@ fn end<E: Env>(log: &Rc<Shared<E>>) {
     log.changed.notify();
     log.notify_listener(&offsets);
     seal::start(log);
+    // It may have waited to change its group.
+    enqueue_if_due(log);
 }
 
 /// Fsyncs the records before `end`. Returns `false` if the log fails or runs out of space first.

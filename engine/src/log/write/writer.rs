@@ -17,7 +17,11 @@ use crate::{
         scheduler::{Grant, IoClass, Request},
     },
     limits::{BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES},
-    log::state::{FileOf, Shared, State, tail::Ranges, tasks::journaled::JournalKind},
+    log::state::{
+        FileOf, Shared, State,
+        tail::Ranges,
+        tasks::{flusher::FlushGroup, journaled::JournalKind},
+    },
     planted::{AnyBug, is_planted},
     types::Offset,
 };
@@ -56,8 +60,8 @@ async fn run<E: Env>(shared: Rc<Shared<E>>) {
             false => (None, None),
         };
         let is_bulk = grant.is_none() && is_bulk(&shared.state.borrow());
-        let turn =
-            if is_bulk { Some(shared.volume.flush_queue().write_turn().await) } else { None };
+        let flushes = shared.volume.flush_queue(FlushGroup::Commits);
+        let turn = if is_bulk { Some(flushes.write_turn().await) } else { None };
         let step = next_step(&mut shared.state.borrow_mut(), max_bytes.unwrap_or(u64::MAX));
         match step {
             Step::Nothing => break,

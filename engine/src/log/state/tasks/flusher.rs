@@ -2,9 +2,18 @@
 
 use crate::types::Offset;
 
+/// A volume flushes each of these groups on its own, so that a commit never waits for the fsyncs
+/// of a backlog.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FlushGroup {
+    Commits,
+    CatchUp,
+}
+
 /// The flush state of one log. It can be queued for the next flush while one is in flight.
 pub(crate) struct Flusher {
-    is_queued: bool,
+    queued: Option<FlushGroup>,
+    in_flight: Option<FlushGroup>,
     target: Offset,
     target_position: u64,
     durable_position: u64,
@@ -18,7 +27,8 @@ impl Flusher {
     /// The state of a log that is durable up to `position` and offset `end`.
     pub(super) fn new(position: u64, end: Offset) -> Self {
         Self {
-            is_queued: false,
+            queued: None,
+            in_flight: None,
             target: end,
             target_position: position,
             durable_position: position,
@@ -48,21 +58,27 @@ impl Flusher {
         position > self.target_position
     }
 
-    /// Returns whether the caller must add the log to the volume's flush queue.
-    pub(crate) fn try_enqueue(&mut self) -> bool {
-        !std::mem::replace(&mut self.is_queued, true)
+    /// Returns whether the caller must add the log to the queue of `group`. A log changes its
+    /// group only between two flushes, so that it never has two in flight.
+    pub(crate) fn try_enqueue(&mut self, group: FlushGroup) -> bool {
+        let is_free = self.queued.is_none() && self.in_flight.is_none_or(|it| it == group);
+        if is_free {
+            self.queued = Some(group);
+        }
+        is_free
     }
 
     /// Notes that a flush is about to be submitted that covers the log up to `position` and
     /// offset `target`.
     pub(crate) fn begin(&mut self, position: u64, target: Offset) {
-        assert!(self.is_queued, "a log is flushed when it asked for it");
-        (self.is_queued, self.target_position, self.target) = (false, position, target);
+        assert!(self.queued.is_some(), "a log is flushed when it asked for it");
+        (self.in_flight, self.target_position, self.target) =
+            (self.queued.take(), position, target);
     }
 
     /// Notes that the flush has completed. Returns the offset up to which the log is durable.
     pub(crate) fn complete(&mut self) -> Offset {
-        self.durable_position = self.target_position;
+        (self.in_flight, self.durable_position) = (None, self.target_position);
         self.target
     }
 

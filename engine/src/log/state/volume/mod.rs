@@ -1,4 +1,4 @@
-//! A volume: one disk as one shard sees it. Its logs share one flush queue, several memory budgets
+//! A volume: one disk as one shard sees it. Its logs share flush queues, several memory budgets
 //! and the disk's health.
 //!
 //! A failed flush, even of a single file or directory, fails every log of the volume and, through
@@ -26,7 +26,10 @@ use std::{
     time::Duration,
 };
 
-use super::{Shared, tasks::journaled::JournalKind};
+use super::{
+    Shared,
+    tasks::{flusher::FlushGroup, journaled::JournalKind},
+};
 use crate::{
     io::{
         Disk, Env,
@@ -118,7 +121,7 @@ struct Journals<E: Env> {
 
 /// The logs that wait for one of the volume's tasks.
 struct Queues<E: Env> {
-    flush: FlushQueue<E>,
+    flush: [FlushQueue<E>; 2],
     periodic_checks: LogQueue<E>,
     reindex: LogQueue<E>,
 }
@@ -160,7 +163,7 @@ impl<E: Env> Volume<E> {
             recovery_sync: RecoverySync::default(),
             limits: Limits::default(),
             queues: Queues {
-                flush: FlushQueue::new(),
+                flush: [FlushQueue::new(), FlushQueue::new()],
                 periodic_checks: LogQueue::new(),
                 reindex: LogQueue::new(),
             },
@@ -242,9 +245,9 @@ impl<E: Env> Volume<E> {
         self.inner.clock_guard.now_ms(&self.inner.env)
     }
 
-    /// The logs that wait for the next flush.
-    pub(in crate::log) fn flush_queue(&self) -> &FlushQueue<E> {
-        &self.inner.queues.flush
+    /// The logs that wait for the next flush of `group`.
+    pub(in crate::log) fn flush_queue(&self, group: FlushGroup) -> &FlushQueue<E> {
+        &self.inner.queues.flush[group as usize]
     }
 
     /// The bound on the memory of all tails.
@@ -350,7 +353,7 @@ impl<E: Env> Volume<E> {
     /// Flushes of the whole device completed so far.
     #[must_use]
     pub fn flushes(&self) -> u64 {
-        self.inner.queues.flush.device_flushes()
+        self.inner.queues.flush.iter().map(FlushQueue::device_flushes).sum()
     }
 
     /// Adds a log that has been opened.
