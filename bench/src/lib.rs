@@ -5,6 +5,7 @@
 
 pub mod accounting;
 mod advice;
+mod allocator;
 pub mod arrivals;
 mod bootstrap;
 mod broker;

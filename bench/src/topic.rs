@@ -64,7 +64,12 @@ impl Topic {
         facts.insert("partitions".to_owned(), partitions.len().to_string());
         facts.insert("replication.factor".to_owned(), partitions[0].replicas.len().to_string());
         let flush_messages = facts.get("flush.messages").map_or(UNKNOWN, |it| it).to_owned();
-        let partitions = partitions.iter().map(|it| it.partition).collect();
+        let partitions: Vec<i32> = partitions.iter().map(|it| it.partition).collect();
+        if is_new {
+            // If a Kafka leader starts to serve between two batches of an idempotent producer, it
+            // stores the second one, and then refuses the first for good (KAFKA-15591).
+            let _served_or_left_to_the_load = offsets(admin, name, &partitions, OffsetSpec::Latest);
+        }
         Ok(Self { name: name.clone(), partitions, flush_messages, is_new, facts })
     }
 

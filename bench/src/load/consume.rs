@@ -26,7 +26,10 @@ use super::{
     report::Report,
     schedule::Schedule,
 };
-use crate::{accounting::process::Usage, latency::Quantiles, payload::Stamp, queue, topic::Topic};
+use crate::{
+    accounting::process::Usage, allocator::keep_freed_memory, latency::Quantiles, payload::Stamp,
+    queue, topic::Topic,
+};
 
 /// Longest wait for records before the end of the run is looked for.
 const POLL: Duration = Duration::from_millis(100);
@@ -183,6 +186,7 @@ enum Reader {
 impl Reader {
     /// Also returns how many records it can expect at most.
     fn connect(load: &Load, topic: &Topic) -> Result<(Self, u64)> {
+        keep_freed_memory();
         if !load.is_queue() {
             return positioned(load, topic).map(|(it, held)| (Self::Plain(Box::new(it)), held));
         }

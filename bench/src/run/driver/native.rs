@@ -10,6 +10,7 @@ use millrace_net::client::{consumer::Consumer, error::Result, producer::DirectPr
 
 use super::{Arrival, Consuming, Equipment, Producing};
 use crate::{
+    allocator::keep_freed_memory,
     payload::Stamp,
     recording::Way,
     records::Stamper,
@@ -188,13 +189,6 @@ impl Drop for Reader {
         let _committed_or_not =
             self.consumer.take().filter(|_| self.is_member).map(Consumer::close);
     }
-}
-
-/// Makes glibc keep the memory of a large response for the next one. By default it returns that
-/// memory to the kernel, and the page faults more than double a consumer's CPU time. After a large
-/// block of at most 32 MiB is freed, it keeps twice that size (mallopt(3), `M_MMAP_THRESHOLD`).
-fn keep_freed_memory() {
-    drop(std::hint::black_box(Vec::<u8>::with_capacity(31 << 20)));
 }
 
 impl Consuming for Reader {
