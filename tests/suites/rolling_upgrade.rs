@@ -35,15 +35,21 @@ fn old_binary() -> &'static Path {
     BINARY.get_or_init(|| release("MILLRACE_TEST_OLD_BIN", "release", "b0f9e66"))
 }
 
+/// Release 0.3.0, which has an earlier protocol level.
 fn previous_binary() -> PathBuf {
     release("MILLRACE_TEST_PREVIOUS_BIN", "previous-release", "666ffee5")
 }
 
+/// Release 0.4.0, which has today's protocol level.
+fn latest_binary() -> PathBuf {
+    release("MILLRACE_TEST_LATEST_BIN", "latest-release", "c9204b9d")
+}
+
 /// `.ci/long` runs this first, so that no other test competes with the builds.
 #[test]
-#[ignore = "long: builds two earlier releases"]
+#[ignore = "long: builds three earlier releases"]
 fn the_earlier_releases_build_and_run() {
-    for release in [old_binary(), &previous_binary()] {
+    for release in [old_binary(), &previous_binary(), &latest_binary()] {
         let version = install::output(Command::new(release).arg("--version")).expect("it runs");
         assert!(version.starts_with("millrace "), "{version}");
     }
@@ -335,6 +341,19 @@ fn upgrade_under_load(peer_protocol: &str) {
         // Each node must also start with the new level.
         secured.restart(&[1, 2, 3], binary());
         assert!(secured.has_share_groups());
+    });
+}
+
+#[test]
+#[ignore = "long: builds the latest release; needs kcat"]
+fn nodes_go_from_the_latest_release_to_this_build_and_back_under_load() {
+    let latest = latest_binary();
+    under_load(&latest, "SSL", ["2", "3", "2"], |secured| {
+        secured.restart(&[1, 2, 3], binary());
+        secured.assert_all_nodes_run(binary());
+        secured.wait_until_it_says("cluster status", "Protocol:    level 8\n");
+        secured.restart(&[3, 1, 2], &latest);
+        secured.assert_all_nodes_run(&latest);
     });
 }
 
