@@ -31,3 +31,6 @@ pub(crate) const PARALLEL_READ_BYTES: usize = 16 << 20;
 
 /// The same for compaction.
 pub(crate) const CLEAN_READ_AHEAD_BYTES: usize = 2 << 20;
+
+/// The tasks that a volume keeps for its next parallel reads.
+pub(crate) const IDLE_READ_TASKS: usize = 12;

@@ -5,14 +5,16 @@ use std::{ops::Range, rc::Rc};
 use crate::{
     io::{
         DiskFile, Env,
-        buf::Pool,
-        scheduler::{Grant, IoClass, Request},
+        scheduler::{IoClass, Request},
     },
     limits::{PARALLEL_READ_BYTES, READ_CHUNK_BYTES},
     log::state::{
         FileOf, Shared,
-        pieces::{Pieces, Reading, Span, Submitter},
-        volume::Volume,
+        pieces::{Pieces, Span},
+        volume::{
+            Volume,
+            read_jobs::{ReadJob, Work},
+        },
     },
 };
 
@@ -30,44 +32,42 @@ pub(crate) fn start<E: Env>(
     let most = (1..=PARALLEL_READ_BYTES / READ_CHUNK_BYTES).take_while(fits).count();
     let count = shared.volume.read_ahead().piece_count();
     if let Some(submitter) = pieces.extend(range, class, most, count) {
-        let (volume, pool, file) = (shared.volume.clone(), shared.pool.clone(), file.clone());
-        shared.env.spawn_unboxed(Source { volume, pool, file }.submit(submitter));
+        let (file, pool, work) = (file.clone(), shared.pool.clone(), Work::Submit(submitter));
+        dispatch(&shared.volume, ReadJob { file, pool, work });
     }
 }
 
-/// What a task needs to read pieces.
-struct Source<E: Env> {
-    volume: Volume<E>,
-    pool: Pool,
-    file: Rc<FileOf<E>>,
+fn dispatch<E: Env>(volume: &Volume<E>, job: ReadJob<E>) {
+    if let Some(job) = volume.read_ahead().jobs().offer(job) {
+        volume.env().spawn_unboxed(run(volume.clone(), job));
+    }
 }
 
-impl<E: Env> Source<E> {
-    /// Queues one piece at a time, so that a short read never waits for all of a long one. Each
-    /// piece but the last gets a task of its own.
-    async fn submit(self, submitter: Submitter) {
-        let (env, scheduler) = (self.volume.env(), self.volume.disk().scheduler());
-        while let Some(span) = submitter.next() {
-            let grant = scheduler.admit_unboxed(Request::read(span.class, span.length), env).await;
-            let Some(piece) = submitter.start(span) else { continue };
-            if submitter.next().is_none() {
-                drop(submitter);
-                // The earlier pieces go first, so that the device sees them in order.
-                env.yield_now().await;
-                return self.read(piece, grant).await;
+async fn run<E: Env>(volume: Volume<E>, first: ReadJob<E>) {
+    let mut next = Some(first);
+    while let Some(job) = next {
+        work_on(&volume, job).await;
+        next = volume.read_ahead().jobs().next().await;
+    }
+}
+
+async fn work_on<E: Env>(volume: &Volume<E>, job: ReadJob<E>) {
+    let (ReadJob { file, pool, work }, scheduler) = (job, volume.disk().scheduler());
+    match work {
+        // One piece is queued at a time, so that a short read never waits for all of a long one.
+        Work::Submit(submitter) => {
+            while let Some(span) = submitter.next() {
+                let request = Request::read(span.class, span.length);
+                let grant = scheduler.admit_unboxed(request, volume.env()).await;
+                let Some(piece) = submitter.start(span) else { continue };
+                let (file, pool, work) = (file.clone(), pool.clone(), Work::Read(piece, grant));
+                dispatch(volume, ReadJob { file, pool, work });
             }
-            let (volume, pool, file) = (self.volume.clone(), self.pool.clone(), self.file.clone());
-            env.spawn_unboxed(Self { volume, pool, file }.read(piece, grant));
         }
-    }
-
-    async fn read(self, piece: Reading, grant: Grant) {
-        if !self.pool.leaves_reserve(READ_CHUNK_BYTES) {
-            return piece.end(None);
+        Work::Read(piece, _) if !pool.leaves_reserve(READ_CHUNK_BYTES) => piece.end(None),
+        Work::Read(piece, grant) => {
+            let Span { at, length, .. } = piece.span();
+            piece.end(scheduler.run(Some(grant), || file.read_at(at, length)).await.ok());
         }
-        let Span { at, length, .. } = piece.span();
-        let read =
-            self.volume.disk().scheduler().run(Some(grant), || self.file.read_at(at, length));
-        piece.end(read.await.ok());
     }
 }

@@ -64,7 +64,7 @@ impl Piece {
     }
 }
 
-/// What a reader shares with its tasks. A sequential reader keeps it, so a piece allocates nothing.
+/// What a reader shares with the tasks. A sequential reader keeps it, so a piece allocates nothing.
 #[derive(Default)]
 struct Queue {
     pieces: RefCell<VecDeque<Piece>>,

@@ -13,6 +13,7 @@ pub(crate) mod journal;
 pub(crate) mod log_queue;
 pub(crate) mod producer_count;
 pub(crate) mod read_ahead;
+pub(crate) mod read_jobs;
 pub(crate) mod reclaim;
 pub(crate) mod record_cache;
 mod recovery_sync;

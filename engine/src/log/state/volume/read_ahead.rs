@@ -16,6 +16,7 @@ use std::{
     rc::{Rc, Weak},
 };
 
+use super::read_jobs::ReadJobs;
 use crate::{
     batch::{HEADER_BYTES, Header},
     io::{Env, buf::Chain, scheduler::IoClass},
@@ -40,6 +41,7 @@ type Start<E> = fn(&Shared<E>, &Rc<FileOf<E>>, IoClass, &mut Pieces, Range<u64>)
 pub(crate) struct ReadAhead<E: Env> {
     streams: RefCell<Vec<Stream<E>>>,
     piece_count: PieceCount,
+    jobs: ReadJobs<E>,
     budget_bytes: usize,
     expiring: Cell<bool>,
 }
@@ -138,6 +140,7 @@ impl<E: Env> ReadAhead<E> {
         Self {
             streams: RefCell::default(),
             piece_count: PieceCount::default(),
+            jobs: ReadJobs::new(),
             budget_bytes: tail_budget_bytes / READ_AHEAD_BUDGET_SHARE,
             expiring: Cell::new(false),
         }
@@ -145,6 +148,10 @@ impl<E: Env> ReadAhead<E> {
 
     pub(crate) fn piece_count(&self) -> &PieceCount {
         &self.piece_count
+    }
+
+    pub(crate) fn jobs(&self) -> &ReadJobs<E> {
+        &self.jobs
     }
 
     /// Takes the stream of the read that ended at `from`, if there was one.
