@@ -2,11 +2,11 @@
 //! can be told to stop; and fatal when they panic, as nothing a shard owns can then be trusted.
 
 use std::{
-    future::Future,
-    pin::Pin,
+    future::{Future, poll_fn},
+    pin::{Pin, pin},
     process,
     rc::Rc,
-    task::{Context, Poll},
+    task::Poll,
     thread,
 };
 
@@ -52,34 +52,20 @@ pub(super) fn prepare(
     task: impl Future<Output = ()> + 'static,
 ) -> impl Future<Output = ()> + 'static {
     local.live_tasks.update(|live| live + 1);
-    Prepared { task, guard: TaskGuard { local, seat: None } }
-}
-
-/// An `async` block would do the same, but would have room for `task` twice.
-struct Prepared<F> {
-    /// It is dropped before it is counted off.
-    task: F,
-    guard: TaskGuard,
-}
-
-impl<F: Future<Output = ()>> Future for Prepared<F> {
-    type Output = ();
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        // SAFETY: nothing moves `task` out of a pinned `Prepared`, which has no `Drop` of its own
-        // and is `Unpin` only if `task` is.
-        let (task, guard) = unsafe {
-            let Self { task, guard } = self.get_unchecked_mut();
-            (Pin::new_unchecked(task), guard)
-        };
-        let local = &guard.local;
-        if local.stopping.get() {
-            return Poll::Ready(());
-        }
-        if guard.seat.is_none() {
-            guard.seat = Some(local.tasks.borrow_mut().insert(cx.waker().clone()));
-        }
-        let _guard = AbortOnPanic("a task");
-        task.poll(cx)
+    let mut guard = TaskGuard { local, seat: None };
+    async move {
+        let mut task = pin!(task);
+        poll_fn(|cx| {
+            let local = &guard.local;
+            if local.stopping.get() {
+                return Poll::Ready(());
+            }
+            if guard.seat.is_none() {
+                guard.seat = Some(local.tasks.borrow_mut().insert(cx.waker().clone()));
+            }
+            let _guard = AbortOnPanic("a task");
+            task.as_mut().poll(cx)
+        })
+        .await;
     }
 }
