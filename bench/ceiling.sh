@@ -6,12 +6,15 @@
 #   retention   maximum of 12 partitions under retention, at 16 and 64 KiB, and its device bytes
 #   sparse      device bytes of 5 MB/s to 500 keyed partitions
 #   keyed       CPU of 50,000 keyed records/s in 100 partitions
-#   latency     p50 and p99 of 20,000 records/s
+#   latency     p50 and p99 of 1,000 and of 20,000 records/s
 #   compressed  CPU of JSON with lz4 and with zstd, in batches of 256 KiB
 #   tls         maximum with TLS and a consumer
 #   backlog     rate of a consumer that is 1.5 GB behind
 #
-# Without a row, all run, in about 25 minutes. Each run is added to OUT/runs.tsv, with the device's
+# In `latency` and at 64 KiB in `growing`, the server `unsynced` is Millrace without fsync. In
+# `backlog`, `uncached` is Millrace without its record cache, so it reads from the disk.
+#
+# Without a row, all run, in about 35 minutes. Each run is added to OUT/runs.tsv, with the device's
 # requests, flushes, bytes and idle time and the server's page faults, all after the warm-up. The
 # device's counters include other programs. OUT/ratios.tsv has the medians of all runs in OUT, with
 # their aims. Only `tls` and `backlog` read their records back.
@@ -94,10 +97,12 @@ prepare_kafka() {
   local kinds=(plain) step kind flags
   [[ ${rows[*]} != *tls* ]] || kinds+=(tls)
   [[ ${rows[*]} != *compressed* ]] || kinds+=(lz4 zstd)
+  [[ ! ${rows[*]} =~ latency|keyed ]] || kinds+=(paced)
   for ((step = 0; step * 5 < preheat; step++)); do
     kind=${kinds[step % ${#kinds[@]}]}
     case $kind in
       plain) flags=(-b "${address[Kafka]}" --mode saturate --consumers 1) ;;
+      paced) flags=(-b "${address[Kafka]}" "${unread[@]}" --rate 20000 --linger-ms 0) ;;
       tls) flags=(-b "$kafka_tls" "${secured[@]}") ;;
       *) flags=(-b "${address[Kafka]}" --mode saturate "${json[@]}" --compression-type "$kind") ;;
     esac
@@ -109,7 +114,8 @@ prepare_kafka() {
 start_server() {
   local mode files
   case $1 in
-    Millrace) broker_bin=${BROKER_BIN:-} start_millrace "$1" 0 "${settings[@]/#/--set=}" ;;
+    Millrace | unsynced) broker_bin=${BROKER_BIN:-} start_millrace "$1" 0 "${settings[@]/#/--set=}" ;;
+    uncached) broker_bin=${BROKER_BIN:-} start_millrace "$1" 0 --set=millrace.cache.bytes=0 ;;
     earlier) broker_bin=$EARLIER_BIN start_millrace "$1" 0 "${settings[@]/#/--set=}" ;;
     sink-*)
       IFS=- read -r _ mode files <<< "$1"
@@ -164,14 +170,15 @@ describe_run() {
 
 # Server, load, partitions, flags.
 measure() {
-  local warmup=$warmup target
+  local warmup=$warmup target flags=("${@:4}")
   [[ $1 != sink-* ]] || warmup=1
+  [ "$1" != unsynced ] || flags+=(--durability written)
   start_server "$1" "$3"
   target=${address[$1]}
   [ "$1 $2" != 'Kafka tls' ] || target=$kafka_tls
   rm -rf "$memory/result"
   start counters sample_counters "${pid[$1]}"
-  bench_run "${@:4}" -b "$target" --broker-pid "${pid[$1]}" --partitions "$3" --warmup "$warmup" \
+  bench_run "${flags[@]}" -b "$target" --broker-pid "${pid[$1]}" --partitions "$3" --warmup "$warmup" \
     --duration "$duration" --out "$memory/result" &> "$logs/bench.log" ||
     fail "$2 has failed: $(tail "$logs/bench.log" "$logs/$1.log")"
   stop counters
@@ -182,12 +189,13 @@ measure() {
 ## Rows
 
 growing() {
-  local servers=("${ours[@]}" sink-twice-1) kib
+  prepare_kafka
+  local servers=("${ours[@]}" sink-twice-1 "${kafka[@]}")
   alternate "$runs" "${servers[@]}" sink-fresh-1 -- measure growing-1 1 "${maximum[@]}"
-  for kib in 16 64; do
-    alternate "$runs" "${servers[@]}" sink-fresh-12 -- measure "growing-12-${kib}k" 12 \
-      "${maximum[@]}" --batch-size "${kib}k"
-  done
+  alternate "$runs" "${servers[@]}" sink-fresh-12 -- measure growing-12-16k 12 "${maximum[@]}" \
+    --batch-size 16k
+  alternate "$runs" "${servers[@]}" sink-fresh-12 unsynced -- measure growing-12-64k 12 \
+    "${maximum[@]}" --batch-size 64k
   # With 200 fsyncs per commit, fresh files cannot be the faster ceiling.
   alternate "$runs" "${servers[@]}" -- measure growing-200 200 "${maximum[@]}" --keys 10000
 }
@@ -212,13 +220,18 @@ sparse() {
 }
 
 keyed() {
-  alternate "$runs" "${ours[@]}" sink-reused-1 -- measure keyed 100 "${unread[@]}" --rate 50000 \
-    --keys 10000 --linger-ms 1
+  prepare_kafka
+  alternate "$runs" "${ours[@]}" sink-reused-1 "${kafka[@]}" -- measure keyed 100 "${unread[@]}" \
+    --rate 50000 --keys 10000 --linger-ms 1
 }
 
 latency() {
-  alternate "$runs" "${ours[@]}" sink-reused-1 -- measure latency 12 "${unread[@]}" --rate 20000 \
-    --linger-ms 0
+  prepare_kafka
+  local load
+  for load in light:1000 latency:20000; do
+    alternate "$runs" "${ours[@]}" unsynced sink-reused-1 "${kafka[@]}" -- measure "${load%:*}" 12 \
+      "${unread[@]}" --rate "${load#*:}" --linger-ms 0
+  done
 }
 
 compressed() {
@@ -239,7 +252,7 @@ tls() {
 backlog() {
   prepare_kafka
   local warmup=0 duration=1
-  alternate "$runs" "${ours[@]}" "${kafka[@]}" -- measure backlog 12 backlog \
+  alternate "$runs" "${ours[@]}" uncached "${kafka[@]}" -- measure backlog 12 backlog \
     ${BACKLOG:+--rate "$BACKLOG"}
 }
 

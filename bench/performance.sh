@@ -8,8 +8,8 @@
 # output.txt. Its command is added to OUT/commands.txt, and its planned and real duration to
 # OUT/sections.tsv. After a section fails, the others still run, and the exit code is 1.
 #
-# Needs what the sections' scripts need: Java 17, Maven, cargo, jq, fio, openssl, curl, SeaweedFS,
-# Python's confluent-kafka, 30 GB under OUT, root for `cuts`, and the programs of
+# Needs what the sections' scripts need: Java 17, Maven, cargo, jq, openssl, curl, SeaweedFS,
+# Python's confluent-kafka, 30 GB under OUT, root for `cuts` and `busy-disk`, and the programs of
 # `cargo build --release --workspace` on the PATH. MILLRACE_BIN names another `millrace`.
 # Variables in the environment, such as RUNS=5 or PREHEAT=60, override those of the plan.
 set -euo pipefail
@@ -21,26 +21,19 @@ declare -A planned_s=() commands=()
 # Section, seconds on two idle cores, variables and command. OUT stands for the section's folder.
 plan() { sections+=("$1") planned_s[$1]=$2 commands[$1]=${*:3}; }
 
-plan against-kafka 700 RUNS=3 against-kafka.sh OUT
-plan settings 100 millrace bench sweep --out OUT --rate 20000 --linger-ms 0 --consumers 0 \
-  --warmup 1 --duration 2 --repetitions 3 --vary durability=flushed,written --cpus shared \
-  --targets=millrace{,+millrace.journal.bytes=0,+listeners=per-core,+shards=1}
-plan write-path 570 DURATION=3 TWELVE_DURATION=10 KEYED_DURATION=10 \
-  write-path.sh OUT one twelve replicated keyed light producers
-plan producer-settings 360 PREHEAT=30 WARMUP=5 DURATION=5 \
-  producer-settings.sh OUT --quick --no-maximum --confirm-duration 0
-plan fetch-cost 100 RUNS=3 DURATION=3 fetch-cost.sh OUT shards
-plan queue 120 RUNS=3 PREHEAT=30 RECORDS=500000 queue.sh OUT
-plan mirror 150 RUNS=3 PREHEAT=30 RECORDS=400000 mirror.sh OUT
-plan tiering 410 RUNS=3 DURATION=5 tiering.sh OUT
-plan startup 40 RUNS=3 startup.py OUT
-plan fail-over 300 KILLS=4 KAFKA_KILLS=1 RESTARTS=1 PARTITIONS=6 fail-over.sh OUT
+plan one-node 2100 RUNS=5 DURATION=3 LONG_RUNS=3 LONG_DURATION=20 FACTOR=64 ceiling.sh OUT
+plan busy-disk 170 BROKERS=millrace DEVICES=basic busy-disk.sh OUT replay catchup compaction read
+plan replicated 170 millrace bench run --out OUT --targets millrace-3+shards=1,kafka-3 --cpus shared \
+  --replication-factor 3 --partitions 12 --rate 5000 --linger-ms 0 --consumers 0 \
+  --warmup 1 --duration 3 --repetitions 5
+plan fail-over 250 KILLS=4 KAFKA_KILLS=1 RESTARTS=1 PARTITIONS=6 fail-over.sh OUT
 plan cuts 40 CUTS=4 fail-over.sh OUT cuts
-plan tls 110 RUNS=3 PREHEAT=30 tls.sh OUT
-plan transactions 100 RUNS=3 PREHEAT=30 DURATION=3 transactions.sh OUT
-plan epoll 50 RUNS=3 epoll-ratio.sh OUT
-plan scrape-cost 70 scrape-cost.sh
+plan transactions 130 RUNS=3 PREHEAT=60 DURATION=3 transactions.sh OUT
+plan queue 140 RUNS=3 RECORDS=500000 queue.sh OUT
+plan mirror 170 RUNS=3 RECORDS=400000 mirror.sh OUT
+plan tiering 180 RUNS=3 DURATION=5 LARGE_GIB=2 tiering.sh OUT
 plan compaction 110 compaction.sh OUT
+plan startup 40 RUNS=3 startup.py OUT
 plan growth 90 growth.sh OUT
 
 usage() {
@@ -104,8 +97,8 @@ for section; do
   mkdir "$out/$section"
   drain
   run_section "$section" || status=$?
-  # The sweep exits with 3 if a run has missed its schedule. The scripts keep such runs too.
-  if [ "$status" != 0 ] && [ "$section $status" != 'settings 3' ]; then
+  # `bench run` exits with 3 if a run has missed its schedule. The scripts keep such runs too.
+  if [ "$status" != 0 ] && [ "$section $status" != 'replicated 3' ]; then
     failed+=("$section") result="failed with exit code $status"
   fi
   real_s=$((SECONDS - began))

@@ -78,13 +78,13 @@ test_sections() {
   cp "$here"/{harness,performance}.sh "$work"
   echo 'drain() { :; }' >> "$work/harness.sh"
   printf '#!/bin/sh\nexit 3\n' > "$work/queue.sh"
-  printf '#!/bin/sh\nprintenv RUNS PREHEAT\n' > "$work/tls.sh"
-  chmod +x "$work"/{queue,tls}.sh
-  expect 2 exit_code "${performance[@]}" tls unknown
-  expect 1 exit_code "${performance[@]}" queue tls
-  expect 0 exit_code "${performance[@]}" tls
+  printf '#!/bin/sh\nprintenv RUNS PREHEAT\n' > "$work/mirror.sh"
+  chmod +x "$work"/{queue,mirror}.sh
+  expect 2 exit_code "${performance[@]}" mirror unknown
+  expect 1 exit_code "${performance[@]}" queue mirror
+  expect 0 exit_code "${performance[@]}" mirror
   expect 'failed with exit code 3;ok;ok' values "$work/o t/sections.tsv" result
-  expect '3;1' cat "$work/o t/tls/output.txt"
+  expect '3;1' cat "$work/o t/mirror/output.txt"
   "$here/performance.sh" --list > "$work/plan.tsv"
   [ "$(values "$work/plan.tsv" 2 total)" -lt 3600 ] || fail "the plan takes an hour or more"
 }
