@@ -35,6 +35,11 @@ fn old_binary() -> &'static Path {
     BINARY.get_or_init(|| release("MILLRACE_TEST_OLD_BIN", "release", "b0f9e66"))
 }
 
+/// Release 0.2.0, the only one whose highest protocol level is 4.
+fn level_4_binary() -> PathBuf {
+    release("MILLRACE_TEST_LEVEL_4_BIN", "level-4-release", "2aa82950")
+}
+
 /// Release 0.3.0, which has an earlier protocol level.
 fn previous_binary() -> PathBuf {
     release("MILLRACE_TEST_PREVIOUS_BIN", "previous-release", "666ffee5")
@@ -47,9 +52,9 @@ fn latest_binary() -> PathBuf {
 
 /// `.ci/long` runs this first, so that no other test competes with the builds.
 #[test]
-#[ignore = "long: builds three earlier releases"]
+#[ignore = "long: builds four earlier releases"]
 fn the_earlier_releases_build_and_run() {
-    for release in [old_binary(), &previous_binary(), &latest_binary()] {
+    for release in [old_binary(), &level_4_binary(), &previous_binary(), &latest_binary()] {
         let version = install::output(Command::new(release).arg("--version")).expect("it runs");
         assert!(version.starts_with("millrace "), "{version}");
     }
@@ -327,8 +332,8 @@ fn under_load(
     assert!(denial.to_lowercase().contains("authoriz"), "{denial}");
 }
 
-fn upgrade_under_load(peer_protocol: &str) {
-    under_load(old_binary(), peer_protocol, ["1"; 3], |secured| {
+fn upgrade_under_load(release: &Path, peer_protocol: &str) {
+    under_load(release, peer_protocol, ["1"; 3], |secured| {
         let share = "consume orders --share --group workers --max-messages 1";
         secured.restart(&[1, 2], binary());
         secured.operate(share).expect_err("an old node would forget share groups");
@@ -394,11 +399,17 @@ fn an_upgrade_can_be_undone_under_load_until_it_is_finalized() {
 #[test]
 #[ignore = "long: builds an earlier release; needs kcat"]
 fn nodes_that_use_certificates_are_upgraded_under_load() {
-    upgrade_under_load("SSL");
+    upgrade_under_load(old_binary(), "SSL");
 }
 
 #[test]
 #[ignore = "long: builds an earlier release; needs kcat"]
 fn nodes_that_use_scram_are_upgraded_under_load() {
-    upgrade_under_load("SASL_SSL");
+    upgrade_under_load(old_binary(), "SASL_SSL");
+}
+
+#[test]
+#[ignore = "long: builds an earlier release; needs kcat"]
+fn nodes_of_protocol_level_4_are_upgraded_under_load() {
+    upgrade_under_load(&level_4_binary(), "SSL");
 }

@@ -5,8 +5,9 @@
 
 use rkyv::{Archive, Deserialize, Serialize};
 
-/// The protocol level from which a leader sends [`ToFollower::Response`].
-pub(crate) const RESPONSE_LEVEL: u16 = 4;
+/// The protocol level from which a leader sends [`ToFollower::Response`] for a transaction's call.
+/// Release 0.2.0 has level 4, and takes that message for a corrupt frame.
+pub(crate) const RESPONSE_LEVEL: u16 = 5;
 
 /// The protocol level from which any shard of a node takes a [`ToLeader::Call`].
 pub(crate) const CALL_FORWARDING_LEVEL: u16 = 8;
