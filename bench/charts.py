@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Draws the charts of docs/performance.md from a result of ceiling.sh. It needs matplotlib 3.7 or newer."""
+"""Draws latency and throughput from a result of ceiling.sh. It needs matplotlib 3.7 or newer."""
 
 import argparse
 import csv

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures everything that docs/performance.md shows, with runs that are short enough for one hour.
+# Measures the main loads of docs/performance.md, with runs that are short enough for one hour.
 #
 #   performance.sh OUT [SECTION...]   runs these sections, or all
 #   performance.sh --list             prints each section's planned seconds and its command
