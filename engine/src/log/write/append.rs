@@ -74,7 +74,7 @@ pub(crate) fn append<E: Env>(
     if let Some(error) = shared.volume.health().failure() {
         return Err(AppendError::Failed(error));
     }
-    displaced::check_idle(shared).map_err(AppendError::Failed)?;
+    displaced::check_idle(shared, now_ms).map_err(AppendError::Failed)?;
     assert!(epoch.0 >= 0, "who appends has a leader epoch");
     let mut header = *header;
     header.partition_leader_epoch = epoch;

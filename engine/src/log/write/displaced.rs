@@ -74,10 +74,13 @@ pub(super) async fn check_until_closed<E: Env>(shared: &Rc<Shared<E>>) {
     check_logs(std::slice::from_ref(shared), |state| !state.status.is_deleted()).await;
 }
 
-/// Checks the `busy` logs of a volume, and its journals.
-pub(super) async fn check_volume<E: Env>(volume: &Volume<E>, busy: &[Weak<Shared<E>>]) {
-    for some in busy.chunks(LOGS_CHECKED_AT_A_TIME) {
-        let logs: Vec<_> = some.iter().filter_map(Weak::upgrade).collect();
+/// Checks the journals of a volume, and the busy logs among the `queued` ones. Thousands of idle
+/// logs can wait in that queue for their checkpoints.
+pub(super) async fn check_volume<E: Env>(volume: &Volume<E>, queued: &[Weak<Shared<E>>]) {
+    let now_ms = volume.env().wall_ms();
+    let is_busy = |log: &Rc<Shared<E>>| log.state.borrow().tasks.periodic_check.is_busy(now_ms);
+    for some in queued.chunks(LOGS_CHECKED_AT_A_TIME) {
+        let logs: Vec<_> = some.iter().filter_map(Weak::upgrade).filter(is_busy).collect();
         check_logs(&logs, |state| !state.status.has_ended()).await;
     }
     for kind in JournalKind::ALL.into_iter().filter(|kind| volume.journal(*kind).is_open()) {
@@ -97,9 +100,9 @@ pub(super) async fn check_volume<E: Env>(volume: &Volume<E>, busy: &[Weak<Shared
 }
 
 /// Refuses the first append to an idle log if its active segment has been unlinked.
-pub(super) fn check_idle<E: Env>(shared: &Rc<Shared<E>>) -> Result<(), Error> {
+pub(super) fn check_idle<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Result<(), Error> {
     let mut state = shared.state.borrow_mut();
-    if state.tasks.periodic_check.is_queued() || state.status.has_ended() {
+    if state.tasks.periodic_check.is_busy(now_ms) || state.status.has_ended() {
         return Ok(());
     }
     let active = state.active();

@@ -86,6 +86,13 @@ async fn check<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut usize) -> Next {
             let Some(left) = syncs_left.checked_sub(1) else { return next };
             (*syncs_left, next) = (left, Next::MoveToBack);
         }
+        if is_idle {
+            // This round's check of the volume has skipped the log.
+            displaced::check(shared).await;
+            if shared.state.borrow().status.has_ended() {
+                return next;
+            }
+        }
         match run_task(shared, task).await {
             Err(error) if !Error::is_out_of_resources(&error) => {
                 shared.fail_io("write the durable-end file or a recovery point", &error)

@@ -31,7 +31,7 @@ pub(crate) fn append<E: Env>(
     if let Some(error) = shared.failure() {
         return Err(AppendError::Failed(error));
     }
-    displaced::check_idle(shared).map_err(AppendError::Failed)?;
+    displaced::check_idle(shared, now_ms).map_err(AppendError::Failed)?;
     if admit(&mut shared.state.borrow_mut(), header, now_ms)? == Admission::AfterFlush {
         flush::request(shared);
         return Err(AppendError::Busy);

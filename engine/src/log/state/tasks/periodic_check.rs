@@ -27,9 +27,9 @@ impl PeriodicCheck {
         now_ms.saturating_sub(self.last_append_ms) >= TAIL_IDLE_MS
     }
 
-    /// Whether the log gets periodic checks.
-    pub(crate) fn is_queued(&self) -> bool {
-        self.is_queued
+    /// Whether the log gets periodic checks, and is not idle.
+    pub(crate) fn is_busy(&self, now_ms: i64) -> bool {
+        self.is_queued && !self.is_idle(now_ms)
     }
 
     /// Returns whether the caller must add the log to the volume's queue.
