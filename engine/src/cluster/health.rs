@@ -214,6 +214,10 @@ impl Health {
             (Some(at), _) if seen.now >= at + RECOVERY_HOLD => {
                 crate::notice!(info: "millrace: this node has recovered");
                 self.sick_at = None;
+                // One hang that has ended must not lengthen the allowance for another node's.
+                if self.recent.back().is_some_and(|(_, seen_at)| *seen_at <= at) {
+                    self.recent.clear();
+                }
             }
             (Some(_), _) => {}
         }
@@ -317,6 +321,21 @@ mod tests {
         assert_eq!(rig.steps_until(true, |seen| seen.common_stall = STEP), Some(0));
         (rig.1.quorum_write, rig.1.is_fenced) = (None, true);
         assert_eq!(rig.steps_until(false, |_| ()), Some(19));
+    }
+
+    #[test]
+    fn a_recovered_node_reports_its_stall_only_if_it_is_still_slow() {
+        for is_still_slow in [false, true] {
+            let mut rig = Rig::new();
+            rig.1.quorum_write = Some(0);
+            assert!(rig.steps_until(true, |_| ()).is_some());
+            let write = |seen: &mut Observation| {
+                seen.quorum_write = is_still_slow.then_some(seen.now.as_secs());
+            };
+            assert_eq!(rig.steps_until(false, write), Some(19));
+            let stall = Duration::from(rig.0.check(rig.1).stall);
+            assert_eq!(stall > STEP * 25, is_still_slow, "{stall:?}");
+        }
     }
 
     #[test]
