@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Draws latency and throughput from a result of ceiling.sh. It needs matplotlib 3.7 or newer."""
+"""Draws the charts of docs/performance.md from a result of ceiling.sh. It needs matplotlib 3.7 or newer."""
 
 import argparse
 import csv
@@ -34,6 +34,9 @@ class Panel:
     column: str
     scale: float = 1
 
+    def values(self, rows: list[dict[str, str]]) -> list[float]:
+        return [float(row[self.column]) * self.scale for row in rows if row[self.column]]
+
 
 CHARTS = {
     "latency": (PACED, [Panel("Acknowledgement p50, ms", "p50_ms"), Panel("Acknowledgement p99, ms", "p99_ms")]),
@@ -64,18 +67,23 @@ def median_rate(rows: list[dict[str, str]]) -> float:
 
 def draw_panel(axes: Axes, runs: Runs, loads: dict[str, str], panel: Panel) -> None:
     """Each bar is a median, and its line spans the lowest and the highest run. A star marks an invalid run."""
+    # One very slow run must not shrink all bars, so its line ends early.
+    all_values = (panel.values(runs.of(load, server)) for load in loads for server, _, _ in SERVERS)
+    longest = 1.6 * max(map(statistics.median, filter(None, all_values)), default=0)
     for position, load in enumerate(loads):
         for offset, (server, label, colour) in enumerate(SERVERS):
             rows = runs.of(load, server)
-            values = [float(row[panel.column]) * panel.scale for row in rows if row[panel.column]]
+            values = panel.values(rows)
             if not values:
                 continue
             middle, y = statistics.median(values), position + (offset - 1) * 0.27
             axes.barh(y, middle, height=0.25, color=colour, label=label if position == 0 else None)
-            axes.hlines(y, min(values), max(values), color="#222222", linewidth=0.8)
+            end = min(max(values), longest)
+            axes.hlines(y, min(values), end, color="#222222", linewidth=0.8)
             text = f"{middle:.2g}" if middle < 10 else f"{middle:,.0f}"
             text += "*" if any(row["valid"] == "no" for row in rows) else ""
-            axes.annotate(text, (max(values), y), xytext=(4, 0), textcoords="offset points", va="center", fontsize=9)
+            text += f"\nup to {max(values):,.0f}" if end < max(values) else ""
+            axes.annotate(text, (end, y), xytext=(4, 0), textcoords="offset points", va="center", fontsize=9)
     axes.set_title(panel.title, loc="left", fontsize=11)
     axes.set_yticks(range(len(loads)), list(loads.values()))
     axes.set_ylim(len(loads) - 0.5, -0.5)

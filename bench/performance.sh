@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Measures the main loads of docs/performance.md, with runs that are short enough for one hour.
+# Measures everything in docs/performance.md, with runs that are short enough for one hour.
+# The first run takes four minutes more, to build the librdkafka driver.
 #
 #   performance.sh OUT [SECTION...]   runs these sections, or all
 #   performance.sh --list             prints each section's planned seconds and its command
@@ -21,20 +22,20 @@ declare -A planned_s=() commands=()
 # Section, seconds on two idle cores, variables and command. OUT stands for the section's folder.
 plan() { sections+=("$1") planned_s[$1]=$2 commands[$1]=${*:3}; }
 
-plan one-node 2100 RUNS=5 DURATION=3 LONG_RUNS=3 LONG_DURATION=20 FACTOR=64 ceiling.sh OUT
-plan busy-disk 170 BROKERS=millrace DEVICES=basic busy-disk.sh OUT replay catchup compaction read
-plan replicated 170 millrace bench run --out OUT --targets millrace-3+shards=1,kafka-3 --cpus shared \
+plan one-node 1890 RUNS=3 DURATION=4 LONG_RUNS=3 LONG_DURATION=15 FACTOR=64 PREHEAT=120 ceiling.sh OUT
+plan busy-disk 125 BROKERS=millrace DEVICES=basic busy-disk.sh OUT replay catchup compaction read
+plan replicated 185 millrace bench run --out OUT --targets millrace-3+shards=1,kafka-3 --cpus shared \
   --replication-factor 3 --partitions 12 --rate 5000 --linger-ms 0 --consumers 0 \
   --warmup 1 --duration 3 --repetitions 5
-plan fail-over 250 KILLS=4 KAFKA_KILLS=1 RESTARTS=1 PARTITIONS=6 fail-over.sh OUT
-plan cuts 40 CUTS=4 fail-over.sh OUT cuts
-plan transactions 130 RUNS=3 PREHEAT=60 DURATION=3 transactions.sh OUT
-plan queue 140 RUNS=3 RECORDS=500000 queue.sh OUT
-plan mirror 170 RUNS=3 RECORDS=400000 mirror.sh OUT
-plan tiering 180 RUNS=3 DURATION=5 LARGE_GIB=2 tiering.sh OUT
-plan compaction 110 compaction.sh OUT
+plan fail-over 320 KILLS=4 KAFKA_KILLS=1 RESTARTS=1 PARTITIONS=6 fail-over.sh OUT
+plan cuts 20 CUTS=4 fail-over.sh OUT cuts
+plan transactions 155 RUNS=3 PREHEAT=60 DURATION=3 transactions.sh OUT
+plan queue 120 RUNS=3 RECORDS=500000 queue.sh OUT
+plan mirror 210 RUNS=3 RECORDS=400000 mirror.sh OUT
+plan tiering 205 RUNS=3 DURATION=5 LARGE_GIB=2 tiering.sh OUT
+plan compaction 100 compaction.sh OUT
 plan startup 40 RUNS=3 startup.py OUT
-plan growth 90 growth.sh OUT
+plan growth 70 growth.sh OUT
 
 usage() {
   echo "usage: performance.sh OUT [SECTION...] | --list; the sections are: ${sections[*]}" >&2
