@@ -61,7 +61,7 @@ pub(crate) struct Reading {
     pub(crate) over_budget: u64,
     /// Age of the oldest flush in flight; zero without one.
     pub(crate) flush_age: Duration,
-    /// For how long changes have been under way and none has ended; zero without any.
+    /// For how long changes, or the writes among them, have been pending and none has completed.
     pub(crate) unanswered: Duration,
     pub(crate) writes: Writes<u64>,
 }
@@ -83,7 +83,7 @@ impl Meter {
         (self.waits[class].0.get(), Duration::from_nanos(self.waits[class].1.get()))
     }
 
-    /// A number that stays the same while changes are under way and none ends. `None` if idle.
+    /// A number that stays the same while [`Reading::unanswered`] grows. `None` if idle.
     pub(crate) fn waiting_mark(&self) -> Option<u64> {
         Some(self.unanswered_since_ns.load(Relaxed)).filter(|since_ns| *since_ns != NEVER)
     }
@@ -112,11 +112,43 @@ impl Meter {
     }
 }
 
+/// Counts pending operations, and knows since when none of them has completed.
+struct Pending {
+    count: Cell<usize>,
+    since_ns: Cell<u64>,
+}
+
+impl Pending {
+    fn none() -> Self {
+        Self { count: Cell::new(0), since_ns: Cell::new(NEVER) }
+    }
+
+    fn begin(&self, now_ns: u64) {
+        self.count.update(|count| count + 1);
+        self.since_ns.update(|since_ns| since_ns.min(now_ns));
+    }
+
+    fn end(&self, now_ns: u64) {
+        self.count.update(|count| count - 1);
+        self.since_ns.set(if self.count.get() == 0 { NEVER } else { now_ns });
+    }
+}
+
+/// What a change of the disk does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    /// It writes data. Only another write's completion shows that a pending one is not hung,
+    /// because a frozen file system blocks writes but still completes `open` and fsync.
+    Write,
+    Other,
+}
+
 /// The shard's end of a [`Meter`].
 pub(crate) struct Metering {
     meter: Arc<Meter>,
     monotonic_ns: Box<dyn Fn() -> u64>,
-    under_way: Cell<usize>,
+    pending_changes: Pending,
+    pending_writes: Pending,
     /// When each flush in flight began, oldest first.
     flushes_began_ns: RefCell<Vec<u64>>,
     written_bytes: Cell<u64>,
@@ -148,7 +180,8 @@ impl Metering {
         Self {
             meter,
             monotonic_ns,
-            under_way: Cell::new(0),
+            pending_changes: Pending::none(),
+            pending_writes: Pending::none(),
             flushes_began_ns: RefCell::default(),
             written_bytes: Cell::new(0),
             asked: Cell::default(),
@@ -214,11 +247,19 @@ impl Metering {
 
     /// A change of the disk is under way until the result is dropped. A disk that hangs at a write
     /// is never asked for the flush, so flushes alone would not show it.
-    pub(super) fn begin_change(&self) -> UnderWay<'_> {
-        if self.under_way.replace(self.under_way.get() + 1) == 0 {
-            self.meter.unanswered_since_ns.store((self.monotonic_ns)(), Relaxed);
+    pub(super) fn begin_change(&self, change: Change) -> UnderWay<'_> {
+        self.update_pending(change, Pending::begin);
+        UnderWay(self, change)
+    }
+
+    fn update_pending(&self, change: Change, update: impl Fn(&Pending, u64)) {
+        let now_ns = (self.monotonic_ns)();
+        update(&self.pending_changes, now_ns);
+        if change == Change::Write {
+            update(&self.pending_writes, now_ns);
         }
-        UnderWay(self)
+        let since_ns = self.pending_changes.since_ns.get().min(self.pending_writes.since_ns.get());
+        self.meter.unanswered_since_ns.store(since_ns, Relaxed);
     }
 }
 
@@ -235,14 +276,11 @@ impl Drop for FlushInFlight<'_> {
 }
 
 /// See [`Metering::begin_change`].
-pub(super) struct UnderWay<'a>(&'a Metering);
+pub(super) struct UnderWay<'a>(&'a Metering, Change);
 
 impl Drop for UnderWay<'_> {
     fn drop(&mut self) {
-        let Metering { meter, monotonic_ns, under_way, .. } = self.0;
-        under_way.update(|count| count - 1);
-        let since_ns = if under_way.get() == 0 { NEVER } else { monotonic_ns() };
-        meter.unanswered_since_ns.store(since_ns, Relaxed);
+        self.0.update_pending(self.1, Pending::end);
     }
 }
 
@@ -250,6 +288,33 @@ impl Drop for UnderWay<'_> {
 mod tests {
     use super::*;
     use crate::io::fake::Sim;
+
+    #[test]
+    fn only_a_completed_write_restarts_the_wait_of_a_pending_write() {
+        let sim = Sim::new(0);
+        let metering = Metering::new(sim.env());
+        let seconds_waited_one_second_later = || {
+            sim.advance(Duration::from_secs(1));
+            metering.meter.read(sim.env().monotonic_ns()).unanswered.as_secs()
+        };
+        let complete = |change| drop(metering.begin_change(change));
+        let fsync = metering.begin_change(Change::Other);
+        assert_eq!(seconds_waited_one_second_later(), 1);
+        complete(Change::Other);
+        assert_eq!(seconds_waited_one_second_later(), 1);
+
+        let write = metering.begin_change(Change::Write);
+        assert_eq!(seconds_waited_one_second_later(), 2);
+        drop(fsync);
+        assert_eq!(seconds_waited_one_second_later(), 2, "the age of the write");
+        let mark = metering.meter.waiting_mark();
+        complete(Change::Other);
+        assert_eq!((seconds_waited_one_second_later(), metering.meter.waiting_mark()), (3, mark));
+        complete(Change::Write);
+        assert_eq!(seconds_waited_one_second_later(), 1);
+        drop(write);
+        assert_eq!((seconds_waited_one_second_later(), metering.meter.waiting_mark()), (0, None));
+    }
 
     #[test]
     fn only_flushes_beyond_the_budget_are_held_against_the_disk_and_only_once() {

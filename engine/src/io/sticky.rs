@@ -16,7 +16,7 @@ use super::{
     Clock, Disk, DiskFile, FlushScope, OpenMode, Space,
     buf::{IoRange, Slice},
     health::DiskHealth,
-    meter::Metering,
+    meter::{Change, Metering},
     scheduler::{Grant, IoClass, Request, Scheduler},
 };
 use crate::planted::{AnyBug, is_planted};
@@ -81,7 +81,7 @@ async fn change<T>(
     change: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
     health.admit()?;
-    let _under_way = metering.begin_change();
+    let _under_way = metering.begin_change(Change::Other);
     health.judge(path, change.await)
 }
 
@@ -185,6 +185,13 @@ impl<F: DiskFile> StickyFile<F> {
         Some(Box::pin(self.scheduler.admit(request(self.class?))).await)
     }
 
+    /// As [`change`], for a write of data to this file.
+    async fn write(&self, write: impl Future<Output = io::Result<()>>) -> io::Result<()> {
+        self.health.admit()?;
+        let _under_way = self.metering.begin_change(Change::Write);
+        self.health.judge(&self.path, write.await)
+    }
+
     /// Writes to a journal. These bytes are not counted as written, because their segments get
     /// them too. A write that `is_synced` is metered as a flush.
     pub(crate) async fn write_journal(
@@ -193,23 +200,23 @@ impl<F: DiskFile> StickyFile<F> {
         offset: u64,
         is_synced: bool,
     ) -> io::Result<()> {
-        let Self { file, path, health, metering, .. } = self;
+        let Self { file, metering, .. } = self;
         if !is_synced {
-            return change(health, metering, path, file.write_at(ranges, offset)).await;
+            return self.write(file.write_at(ranges, offset)).await;
         }
         metering.writes().device_bytes.add(ranges.iter().map(|range| range.len() as u64).sum());
         let _in_flight = metering.begin_flush();
-        change(health, metering, path, file.write_durably(ranges, offset)).await
+        self.write(file.write_durably(ranges, offset)).await
     }
 }
 
 impl<F: DiskFile> DiskFile for StickyFile<F> {
     async fn write_at(&self, ranges: &[IoRange], offset: u64) -> io::Result<()> {
-        let Self { file, path, health, metering, scheduler, .. } = self;
+        let Self { file, metering, scheduler, .. } = self;
         let bytes: usize = ranges.iter().map(IoRange::len).sum();
         let grant = self.admit(|class| Request::write(class, bytes as u64)).await;
         metering.count_written(bytes);
-        scheduler.run(grant, || change(health, metering, path, file.write_at(ranges, offset))).await
+        scheduler.run(grant, || self.write(file.write_at(ranges, offset))).await
     }
 
     async fn allocate(&self, offset: u64, length: u64) -> io::Result<bool> {
@@ -217,11 +224,10 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
     }
 
     async fn write_zeros(&self, offset: u64, length: u64) -> io::Result<()> {
-        let Self { file, path, health, metering, scheduler, .. } = self;
+        let Self { file, metering, scheduler, .. } = self;
         let grant = self.admit(|class| Request::write(class, length)).await;
         metering.writes().device_bytes.add(length);
-        let write = || change(health, metering, path, file.write_zeros(offset, length));
-        scheduler.run(grant, write).await
+        scheduler.run(grant, || self.write(file.write_zeros(offset, length))).await
     }
 
     async fn read_at(&self, offset: u64, length: usize) -> io::Result<Slice> {
