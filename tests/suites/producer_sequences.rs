@@ -121,10 +121,16 @@ fn an_old_retry_is_a_duplicate_once_it_is_committed_and_also_at_the_next_leader(
 }
 
 /// The producer learns of the new leader and writes to it, while its older requests still wait at
-/// the silent one.
+/// the silent one. That takes another attempt if its Metadata request waits there too.
 #[test]
 #[ignore = "needs Java and Maven"]
 fn a_java_producer_reports_no_failure_when_its_leader_goes_silent() {
+    let has_old_retry = (0..8).any(|_| count_old_retries_at_a_silent_leader() > 0);
+    assert!(has_old_retry, "no retry was older than five batches");
+}
+
+/// Checks that each record is acknowledged and stored once. An old retry gets no offset.
+fn count_old_retries_at_a_silent_leader() -> usize {
     const RECORDS: usize = 1_000;
     let mut cluster = Cluster::start_steady(&[("millrace.broker.silence.max.ms", "3000")]);
     cluster.create_topic(TOPIC, &[&[1, 2, 3]], &[]);
@@ -155,9 +161,9 @@ fn a_java_producer_reports_no_failure_when_its_leader_goes_silent() {
 
     let count = |text: &str| output.lines().filter(|line| line.contains(text)).count();
     assert_eq!((count("producer_send_success"), count("producer_send_error")), (RECORDS, 0));
-    assert!(count("\"offset\":-1") > 0, "no retry was older than five batches");
     let expected: Vec<_> = (0..RECORDS).map(|number| number.to_string()).collect();
     assert_eq!(cluster.values(TOPIC), expected);
+    count("\"offset\":-1")
 }
 
 #[test]
