@@ -32,14 +32,12 @@ fn assertions_are_dense_where_data_could_be_lost() {
     assert!(thin.is_empty(), "below their floor: {thin:?}");
 }
 
-/// Five were known to nobody who read the list.
 #[test]
-fn every_suite_is_listed_with_what_it_shows() {
+fn every_suite_is_in_a_folder_that_is_listed_with_its_subject() {
     let tree = repository();
     let list = tree.iter().find(|(path, _)| path == "tests/README.md").map(|(_, text)| text);
     let list = list.expect("a list of suites");
     let suite = |path: &str| {
-        // A suite is a file or a folder.
         let module = path.strip_prefix("tests/suites/")?.strip_suffix(".rs")?;
         module.split('/').next().map(str::to_owned)
     };

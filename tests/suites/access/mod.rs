@@ -1,0 +1,7 @@
+//! TLS, SASL and ACLs.
+
+pub(crate) mod acls;
+mod kafka_security_files;
+mod secure_clients;
+mod security;
+pub(crate) mod security_tools;

@@ -1,0 +1,85 @@
+//! The native driver batches as the real clients do, and all drivers report throttling.
+
+use std::time::{Duration, Instant};
+
+use millrace_bench::result::{RunFigures, TargetFigures};
+use millrace_net::client::{config::ProducerConfig, producer::DirectProducer};
+use millrace_tests::command::done;
+
+use crate::{access::security_tools::words, benchmark::bench_workloads::Bench};
+
+#[test]
+fn records_without_keys_fill_their_batches() {
+    let bench = Bench::start();
+    done(&bench.broker, &words("topics create --topic t --partitions 6"), "");
+    let mut producer = DirectProducer::connect(ProducerConfig::new(bench.broker.bootstrap()), "t")
+        .expect("it is up");
+    for _ in 0..600 {
+        assert_eq!(producer.offer(Instant::now(), None, &[0; 1_024], ()), Ok(true));
+    }
+    let mut batches = Vec::new();
+    while !producer.is_idle() {
+        let ended = producer.poll(Instant::now() + Duration::from_secs(1)).expect("a socket");
+        batches.extend(ended.map(|it| it.into_results().1.count()));
+    }
+    assert_eq!(batches, [15; 40]);
+}
+
+fn assert_throttled(bench: &Bench, flags: &str) {
+    let quota = "configs alter --entity-type clients --entity-name millrace-bench \
+                 --add-config producer_byte_rate=20000";
+    done(&bench.broker, &words(quota), "");
+    let throttling = measure(bench, flags).throttling.expect("the quota was exceeded");
+    assert!((1..=throttling.total_ms).contains(&throttling.longest_ms), "{throttling:?}");
+    assert!(bench.text("out/summary.md").contains("throttled by a quota"));
+}
+
+fn measure(bench: &Bench, flags: &str) -> TargetFigures {
+    let line = format!(
+        "run -b {} --warmup=0 --preheat=0 --consumers=0 --durability=written {flags}",
+        bench.broker.bootstrap()
+    );
+    bench.command("out", &words(&line));
+    RunFigures::read(bench.path("out").as_ref()).expect("a result").targets.remove(0)
+}
+
+#[test]
+fn throttle_time_is_reported() {
+    assert_throttled(&Bench::start(), "--duration=1 --rate=1 --record-size=230kB --partitions=1");
+}
+
+#[test]
+#[ignore = "long: builds librdkafka once more, and needs Java and Maven"]
+fn the_real_clients_report_throttle_time() {
+    for driver in ["java", "librdkafka"] {
+        assert_throttled(&Bench::start(), &format!("--driver={driver} --duration=6 --rate=60"));
+    }
+}
+
+#[test]
+#[ignore = "long: builds librdkafka, and needs Java, Maven and a quiet host"]
+fn batches_and_requests_are_within_a_tenth_of_the_real_clients() {
+    let (bench, mut misses) = (Bench::start(), Vec::new());
+    for client in ["java", "librdkafka"] {
+        for load in [
+            "--linger-ms=50",
+            "--linger-ms=500",
+            "--linger-ms=500 --payload=json --compression-type=lz4",
+            "--linger-ms=100 --keys=10k",
+            "--linger-ms=1000 --keys=10k --partitions=4",
+            "--linger-ms=1000 --keys=10k --partitions=200 --batch-size=256k",
+        ] {
+            let [native, real] = ["batch-as", "driver"].map(|flag| {
+                let flags = format!("--{flag}={client} --rate=190 --duration=12 {load}");
+                let target = measure(&bench, &flags);
+                [target.records_per_batch, target.batches_per_request].map(|it| it.expect("known"))
+            });
+            let line = format!("{client} {load}: native {native:.2?}, real {real:.2?}");
+            println!("{line}");
+            if native.iter().zip(real).any(|(native, real)| (native / real - 1.0).abs() > 0.1) {
+                misses.push(line);
+            }
+        }
+    }
+    assert!(misses.is_empty(), "records per batch, and batches per request: {misses:#?}");
+}

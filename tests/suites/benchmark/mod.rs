@@ -1,0 +1,14 @@
+//! `millrace bench`: its loads, drivers, faults and reports.
+
+mod bench_advice;
+mod bench_backlog;
+mod bench_clients;
+mod bench_faults;
+mod bench_files;
+mod bench_hosts;
+mod bench_loads;
+mod bench_run;
+mod bench_safety;
+mod bench_settings;
+mod bench_sink;
+mod bench_workloads;

@@ -1,0 +1,15 @@
+//! Forming and operating a cluster: replication, elections, reassignments and health.
+
+mod busy_disks_cluster;
+pub(crate) mod cluster_clients;
+mod cluster_data;
+mod cluster_elections;
+mod cluster_files;
+mod cluster_health;
+mod cluster_operations;
+mod cluster_reassignment;
+mod cluster_requests;
+pub(crate) mod cluster_shapes;
+pub(crate) mod cluster_start;
+mod cluster_verdicts;
+pub(crate) mod controller_listener;

@@ -1,0 +1,13 @@
+//! Consumer groups, share groups, streams groups and transactions.
+
+pub(crate) mod exactly_once;
+mod feature_pairs;
+mod groups;
+mod long_listings;
+mod native_groups;
+mod queue_kills;
+mod replaced_coordinators;
+mod share_delivery;
+mod share_groups;
+mod streams_groups;
+mod transactions;

@@ -1,0 +1,17 @@
+//! Kills, full and hung disks, corrupt and missing files, and an operator's mistakes.
+
+mod changed_directories;
+mod changed_files;
+mod cluster_damage;
+mod cluster_mistakes;
+mod cluster_outages;
+mod cluster_recovery;
+mod full_disk;
+mod full_disk_errors;
+mod kill_under_load;
+mod missing_files;
+mod missing_start;
+mod set_aside;
+mod sick_nodes;
+mod slow_disks;
+mod wrong_nodes;
