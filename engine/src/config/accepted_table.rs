@@ -191,7 +191,6 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("replica.fetch.wait.max.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("500"), REPL),
     row("replica.high.watermark.checkpoint.interval.ms",
         Rule::Integer(Long, MIN, MAX), Some("5000"), REPL),
-    row("replica.socket.timeout.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("30000"), REPL),
     row("replication.quota.window.num", Rule::Integer(Int, 1, INT_MAX), Some("11"), REPL),
     row("replication.quota.window.size.seconds", Rule::Integer(Int, 1, INT_MAX), Some("1"), REPL),
     row("request.timeout.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("30000"), OTHER),

@@ -380,6 +380,9 @@ const KAFKA: &[Definition] = &[
         Rule::Integer(Int, INT_MIN, INT_MAX), Some("65536"),
         "The receive buffer of a follower's connections, up to `net.core.rmem_max`. \
          With the default value or -1, the size is automatic."),
+    row("replica.socket.timeout.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("30000"),
+        "A replication link is closed after this long without a frame. Values up to the default \
+         mean 5 s, because the links have keepalives."),
     row("sasl.enabled.mechanisms", Rule::List, Some("GSSAPI"),
         "The mechanisms of a SASL listener: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512` or \
          `OAUTHBEARER`. Kafka's default, Kerberos, stops the startup."),

@@ -11,6 +11,7 @@ use super::{
     reader::Reader,
 };
 use crate::{
+    limits::PEER_IDLE_MS,
     text::{self, FileKind},
     types::{NodeId, lean::LeanSort},
 };
@@ -19,6 +20,10 @@ pub(super) const VOTERS: &str = "controller.quorum.voters";
 pub(super) const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 pub(super) const PEER_LISTENER: &str = "millrace.peer.listener";
 const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
+
+/// The default of `replica.socket.timeout.ms`. Many files repeat it, which must not slow down the
+/// detection of a dead link.
+const KAFKA_SOCKET_TIMEOUT_MS: i64 = 30_000;
 
 pub(super) type HostAndPort = (String, u16);
 
@@ -55,6 +60,8 @@ pub struct ClusterConfig {
     pub(crate) quorum_fetch_ms: u64,
     /// `controller.quorum.request.timeout.ms`.
     pub(crate) quorum_request_ms: u64,
+    /// The silence after which a replication link is closed, from `replica.socket.timeout.ms`.
+    pub(crate) link_timeout_ms: u64,
     voters: Vec<String>,
     bootstrap: Vec<String>,
     pub(super) peer_listener: Option<String>,
@@ -90,6 +97,10 @@ pub(super) fn read(reader: &Reader<'_>) -> ClusterConfig {
         quorum_election_ms: reader.number("controller.quorum.election.timeout.ms"),
         quorum_fetch_ms: reader.number("controller.quorum.fetch.timeout.ms"),
         quorum_request_ms: reader.number("controller.quorum.request.timeout.ms"),
+        link_timeout_ms: match reader.integer("replica.socket.timeout.ms") {
+            ..=KAFKA_SOCKET_TIMEOUT_MS => PEER_IDLE_MS,
+            longer => longer.unsigned_abs(),
+        },
         voters: reader.list(VOTERS),
         bootstrap: reader.list(BOOTSTRAP),
         peer_listener: text(PEER_LISTENER),

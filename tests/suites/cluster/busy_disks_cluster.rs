@@ -52,6 +52,8 @@ fn alter(cluster: &mut Cluster, flags: &[&str]) {
 /// `expected` bytes of the large one are sent, and after them all of the small one.
 fn check_bytes_for_a_stalled_disk(mut cluster: Cluster, expected: Range<u64>) {
     let disks = SlowSync::attach(&mut cluster);
+    // The bytes are counted on one socket, which must outlast a stall of either node.
+    cluster.nodes().iter_mut().for_each(|node| node.set("replica.socket.timeout.ms", "3600000"));
     cluster.start_all();
     cluster.wait_for_brokers();
     alter(&mut cluster, &["--broker", "1", "--add-config", "leader.replication.throttled.rate=1"]);

@@ -34,7 +34,7 @@ use crate::{
         scheduler::IoClass,
     },
     limits::{
-        LANE_READ_BYTES_PER_SECOND, LANE_READS_MAX, PARTITIONS_MAX, PEER_IDLE_MS,
+        LANE_READ_BYTES_PER_SECOND, LANE_READS_MAX, PARTITIONS_MAX,
         REPLICATION_READ_BYTES, REPLICATION_WINDOW_BYTES, REPLICATION_WINDOW_BYTES_MAX,
         TRANSACTION_REQUESTS_PER_LINK,
     },
@@ -131,9 +131,9 @@ impl<E: Env> Downstream<E> {
         self.feeds.take().values().for_each(Feed::unsubscribe);
     }
 
-    pub(super) fn tick(self: &Rc<Self>, elapsed_ms: u64) {
+    pub(super) fn tick(self: &Rc<Self>, elapsed_ms: u64, timeout_ms: u64) {
         self.silent_ms.set(self.silent_ms.get() + elapsed_ms);
-        if self.silent_ms.get() > PEER_IDLE_MS {
+        if self.silent_ms.get() > timeout_ms {
             self.link.close();
         }
         self.admit_waiting();

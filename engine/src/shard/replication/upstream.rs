@@ -109,7 +109,7 @@ impl<E: Env> Upstream<E> {
     }
 
     /// Lets time pass. Returns whether the link is still needed.
-    pub(super) fn tick(&self, elapsed_ms: u64) -> bool {
+    pub(super) fn tick(&self, elapsed_ms: u64, timeout_ms: u64) -> bool {
         let subscriptions = self.subscriptions.borrow();
         subscriptions.values().filter(|it| it.is_stalled()).for_each(Subscription::request_turn);
         let is_unused = subscriptions.is_empty() && self.calls.borrow().is_empty();
@@ -119,7 +119,7 @@ impl<E: Env> Upstream<E> {
         if self.keepalive_ms.get() >= KEEPALIVE_MS {
             self.has_work.fire();
         }
-        if self.silent_ms.get() > PEER_IDLE_MS || !self.is_needed() {
+        if self.silent_ms.get() > timeout_ms || !self.is_needed() {
             self.must_close.fire();
         }
         self.is_needed()
