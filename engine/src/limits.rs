@@ -185,7 +185,7 @@ pub const PRODUCER_BATCHES_KEPT: usize = 5;
 /// 2^31, so with more a future one could pass for an old one.
 pub(crate) const STORED_SEQUENCES_MAX: u32 = 1 << 30;
 
-/// The refused batches that a shard remembers, one for each producer and partition.
+/// The refused batches that a shard remembers at least, one for each producer and partition.
 pub(crate) const REFUSED_BATCHES_PER_SHARD: usize = 50_000;
 
 /// How long a refused batch holds back the later batches of its producer. That is twice as long as
@@ -312,12 +312,34 @@ pub const COW_MAP_BUCKET_ENTRIES: usize = 64;
 /// to the threads for long work.
 pub const PRODUCERS_ENCODED_IN_PLACE: usize = 1_000;
 
-/// Producers that one log remembers; beyond it those silent longest are forgotten first.
+/// The producers of one log that are stored in the bucket. Releases up to 0.5.0 read no more.
 pub const PRODUCERS_PER_LOG: usize = 100_000;
 
-/// Producers that all logs of one volume remember together: 60 to 100 MB. Beyond it the logs that
-/// know most forget those silent longest.
+/// The producers of one log from which its leader refuses new ones.
+pub(crate) const PRODUCERS_ADMITTED_PER_LOG: usize = 1_000_000;
+
+/// The producers of one log from which the oldest eighth is evicted. Only a replay or a copy of a
+/// log gets that far, because it also meets the producers that have expired on the leader.
+pub(crate) const PRODUCERS_PER_LOG_MAX: usize = 1_200_000;
+
+/// A log admits this many producers even if other logs have used up the memory.
+pub(crate) const PRODUCERS_RESERVED_PER_LOG: usize = 16;
+
+/// The pairs of producer and partition that a volume admits until its limit is set.
 pub const PRODUCERS_PER_VOLUME: usize = 200_000;
+
+/// The memory that is counted for a pair of producer and partition.
+pub(crate) const PRODUCER_STATE_BYTES: usize = 200;
+
+/// How long a silent producer is remembered if memory is short. That is three times as long as
+/// librdkafka retries by default, and Java's client gives up sooner.
+pub(crate) const PRODUCER_RETRY_MS: i64 = 900_000;
+
+/// The buckets of a producer map that expiry visits in one turn.
+pub(crate) const PRODUCER_BUCKETS_PER_TURN: usize = 32;
+
+/// The largest file with a snapshot of producers that is read.
+pub(crate) const PRODUCER_SNAPSHOT_CAP_BYTES: u64 = 320 << 20;
 
 /// What batches that found no room in their logs may hold together, as a share of the shard's
 /// buffers, which it comes on top of. Further batches wait at their connections.
@@ -350,8 +372,8 @@ pub const MOVE_PAUSE_BYTES: u64 = 4 << 20;
 /// milliseconds, before that is removed.
 pub const MOVE_READERS_MS: u64 = 1_000;
 
-// One log alone never has the others forget anybody.
-const _: () = assert!(PRODUCERS_PER_LOG * 2 <= PRODUCERS_PER_VOLUME);
+// An eviction keeps as many producers as a leader admits.
+const _: () = assert!(PRODUCERS_ADMITTED_PER_LOG <= PRODUCERS_PER_LOG_MAX / 8 * 7);
 // A chunk comes from the pool, and zeroing steps and writes are direct.
 const _: () = assert!(TAIL_CHUNK_MAX_BYTES == BUFFER_CLASS_BYTES[3]);
 const _: () = assert!(PREALLOCATE_STEP_MIN_BYTES.is_multiple_of(DIRECT_ALIGNMENT_BYTES as u64));

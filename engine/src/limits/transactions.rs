@@ -52,8 +52,8 @@ pub const MARKER_WARNING_ATTEMPTS: u64 = 100;
 // A snapshot of the largest producer state can be read again.
 const _: () = assert!(
     (ABORTED_TRANSACTIONS_PER_LOG + OPEN_TRANSACTIONS_PER_LOG) * 32
-        + super::PRODUCERS_PER_LOG * 192
-        < 64 << 20
-        && super::SMALL_FILE_CAP_BYTES >= 64 << 20
+        + super::PRODUCERS_PER_LOG_MAX * 192
+        < 256 << 20
+        && super::PRODUCER_SNAPSHOT_CAP_BYTES >= 256 << 20
 );
 const _: () = assert!(OPEN_TRANSACTIONS_PER_LOG < super::PRODUCERS_PER_LOG);

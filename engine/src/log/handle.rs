@@ -19,10 +19,14 @@ use crate::{
         read::{self, ColdRead, Read, cold, timestamps},
         recovery::{self, RecoveryReport, reindex},
         settings::Settings,
-        state::{Shared, offsets::LogOffsets, volume::Volume},
+        state::{
+            Shared,
+            offsets::LogOffsets,
+            volume::{Volume, producer_budget::CountedProducers},
+        },
         write::{
             append::{self, AppendError, Appended},
-            checkpoint, close, displaced, flush, producer_limit, seal,
+            checkpoint, close, displaced, flush, seal,
         },
     },
     types::{LeaderEpoch, Offset, ProducerId},
@@ -68,10 +72,10 @@ impl<E: Env> Log<E> {
             state: RefCell::new(state),
             on_advance: RefCell::new(None),
             changed: Event::default(),
+            counted_producers: CountedProducers::default(),
         });
         shared.volume.join(&shared);
-        let new_producers = shared.state.borrow_mut().producers.take_new_count();
-        producer_limit::note(&shared, new_producers);
+        shared.count_producers();
         let is_needed = must_record(&shared);
         if is_needed || names_other_segment(&shared) {
             // A full disk must not keep the log closed, because retention frees its space.

@@ -157,9 +157,11 @@ impl ProducerSnapshot {
     }
 
     /// Forgets the aborted transactions before `end`, and the idle producers that are not `known`.
+    /// It keeps no more producers than every release can read.
     pub(crate) fn trim(&mut self, end: Offset, is_known: impl Fn(ProducerId) -> bool) {
         self.0.transactions_mut().forget_aborted_before(end);
         self.0.forget_idle_unless(is_known);
+        self.0.keep_newest(crate::limits::PRODUCERS_PER_LOG);
     }
 
     /// Ascending by producer ID.

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     fields::Fields,
     io::{Disk, Spawn},
-    limits::SMALL_FILE_CAP_BYTES,
+    limits::PRODUCER_SNAPSHOT_CAP_BYTES,
     log::producers::Producers,
     types::Offset,
 };
@@ -41,7 +41,7 @@ impl RecoveryPoint {
         length: u64,
     ) -> io::Result<Option<Self>> {
         let path = dir.join(file_name(base, RECOVERY_POINT_SUFFIX));
-        let bytes = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
+        let bytes = read_rebuildable(disk, &path, PRODUCER_SNAPSHOT_CAP_BYTES).await?;
         let fits = |point: &Self| point.record.base == base && point.record.size <= length;
         let Some(bytes) = bytes else { return Ok(None) };
         Ok(snapshot::decode_on(shard, bytes, Self::decode).await.filter(fits))

@@ -4,14 +4,12 @@
 //! Kafka's snapshot keeps one batch per producer. This one keeps all five, so that a retry of any
 //! of them is still recognised after a restart.
 
-use smallvec::SmallVec;
-
 use super::frame::Format;
 use crate::{
     fields::Fields,
     io::Spawn,
     limits::{
-        OFFSETS, PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG, SNAPSHOT_DECODED_IN_PLACE_BYTES,
+        OFFSETS, PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG_MAX, SNAPSHOT_DECODED_IN_PLACE_BYTES,
         STORED_SEQUENCES_MAX,
     },
     log::producers::{
@@ -41,12 +39,12 @@ pub(crate) fn encode(producers: &Producers, end: Offset) -> Vec<u8> {
         content.extend_from_slice(&producer.coordinator_epoch.to_be_bytes());
         content.extend_from_slice(&start.to_be_bytes());
         content.extend_from_slice(&producer.last_timestamp_ms.to_be_bytes());
-        content.push(u8::try_from(producer.batches.len()).expect("at most five batches are kept"));
-        for batch in &producer.batches {
+        content.push(u8::try_from(producer.batches().len()).expect("at most five are kept"));
+        for batch in producer.batches() {
             content.extend_from_slice(&batch.first_sequence.to_be_bytes());
-            content.extend_from_slice(&batch.last_sequence.to_be_bytes());
+            content.extend_from_slice(&batch.last_sequence().to_be_bytes());
             content.extend_from_slice(&batch.base_offset.0.to_be_bytes());
-            content.extend_from_slice(&batch.last_offset.0.to_be_bytes());
+            content.extend_from_slice(&batch.last_offset().0.to_be_bytes());
             content.extend_from_slice(&batch.timestamp_ms.to_be_bytes());
         }
     }
@@ -64,14 +62,13 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Producers, Offset)> {
     let mut fields = Fields::new(with_aborted.or_else(|| FORMAT.decode(bytes))?);
     let end = Offset(fields.i64()?);
     let count = usize::try_from(fields.u32()?).ok()?;
-    if !OFFSETS.contains(&end.0) || count > PRODUCERS_PER_LOG {
+    if !OFFSETS.contains(&end.0) || count > PRODUCERS_PER_LOG_MAX {
         return None;
     }
     let mut producers = Producers::default();
     for _ in 0..count {
         let id = ProducerId(fields.i64()?);
-        let producer = producer(&mut fields).filter(|producer| is_plausible(producer, end))?;
-        producers.restore(id, producer);
+        producers.restore(id, producer(&mut fields, end)?);
     }
     if with_aborted.is_some() {
         producers.transactions_mut().restore_aborted(aborted(&mut fields, end)?);
@@ -107,44 +104,25 @@ fn aborted(fields: &mut Fields<'_>, end: Offset) -> Option<AbortedIndex> {
     is_plausible.then(|| AbortedIndex::of(entries))
 }
 
-/// Whether a log can know this of a producer at `end`: what follows is appended behind it.
-fn is_plausible(producer: &Producer, end: Offset) -> bool {
-    let batches = &producer.batches;
-    let follow = batches.is_sorted_by(|earlier, later| earlier.last_offset < later.base_offset);
-    let whole = batches.iter().all(|batch| {
-        let is_before_end = batch.base_offset <= batch.last_offset && batch.last_offset < end;
-        OFFSETS.contains(&batch.base_offset.0) && is_before_end
-    });
-    let transaction = producer.transaction_start.is_none_or(|start| start < end);
-    follow && whole && transaction && batches.len() <= PRODUCER_BATCHES_KEPT
-}
-
-fn producer(fields: &mut Fields<'_>) -> Option<Producer> {
-    let epoch = fields.i16()?;
-    let coordinator_epoch = fields.i32()?;
-    let start = fields.i64()?;
-    let last_timestamp_ms = fields.i64()?;
-    let count = usize::from(fields.u8()?);
-    let mut batches = SmallVec::new();
-    for _ in 0..count {
-        batches.push(ProducerBatch {
-            first_sequence: fields.i32()?,
-            last_sequence: fields.i32()?,
-            base_offset: Offset(fields.i64()?),
-            last_offset: Offset(fields.i64()?),
+/// Reads a producer. Returns `None` unless its batches are in order and end before `end`.
+fn producer(fields: &mut Fields<'_>, end: Offset) -> Option<Producer> {
+    let mut producer = Producer::new(fields.i16()?);
+    producer.coordinator_epoch = fields.i32()?;
+    let start = fields.i64().filter(|start| *start < end.0)?;
+    producer.transaction_start = (start >= 0).then_some(Offset(start));
+    let earlier_sequences = u32::try_from(-1 - start).ok().filter(|it| *it <= STORED_SEQUENCES_MAX);
+    producer.earlier_sequences = earlier_sequences.unwrap_or(0);
+    producer.last_timestamp_ms = fields.i64()?;
+    for _ in 0..fields.u8().filter(|count| usize::from(*count) <= PRODUCER_BATCHES_KEPT)? {
+        let (first_sequence, _last_sequence) = (fields.i32()?, fields.i32()?);
+        let base = fields.i64().filter(|base| *base > producer.last_offset().0)?;
+        let last = fields.i64().filter(|last| (base..end.0).contains(last))?;
+        producer.push(ProducerBatch {
+            first_sequence,
+            last_offset_delta: (last - base).try_into().ok()?,
+            base_offset: Offset(base),
             timestamp_ms: fields.i64()?,
         });
     }
-    let transaction_start = (start >= 0).then_some(Offset(start));
-    let earlier_sequences = u32::try_from(-1 - start).ok().filter(|it| *it <= STORED_SEQUENCES_MAX);
-    let heard_ms = 0;
-    Some(Producer {
-        epoch,
-        coordinator_epoch,
-        transaction_start,
-        last_timestamp_ms,
-        heard_ms,
-        batches,
-        earlier_sequences: earlier_sequences.unwrap_or(0),
-    })
+    Some(producer)
 }

@@ -10,7 +10,7 @@ use crate::{
     batch::{Codec, Header, Record, Records, record_bytes},
     fields::Fields,
     io::{Disk, DiskFile, OpenMode, buf::Chain},
-    limits::{DIRECT_ALIGNMENT_BYTES, FRAME_CAP_BYTES, SMALL_FILE_CAP_BYTES},
+    limits::{DIRECT_ALIGNMENT_BYTES, FRAME_CAP_BYTES, PRODUCER_SNAPSHOT_CAP_BYTES},
     log::format::{
         cleaner_offset,
         durable_end::{self, Checkpoint},
@@ -42,7 +42,7 @@ pub async fn dump(
 ) -> io::Result<()> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let kind = name.split_once('.').map_or(&*name, |(_, suffix)| suffix);
-    let read = async || disk.read_file(path, SMALL_FILE_CAP_BYTES).await;
+    let read = async || disk.read_file(path, PRODUCER_SNAPSHOT_CAP_BYTES).await;
     match (parse_name(&name, kind), kind) {
         (Some(base), LOG_SUFFIX) => {
             let stale = StaleContents::read(disk, &path.with_file_name(""), base).await?;
@@ -182,11 +182,14 @@ fn producers(bytes: &[u8], out: &mut dyn Write) -> io::Result<()> {
     for (id, producer) in producers.iter() {
         let (epoch, last_ms) = (producer.epoch, producer.last_timestamp_ms);
         writeln!(out, "producerId: {} producerEpoch: {epoch} lastTimestamp: {last_ms}", id.0)?;
-        for batch in &producer.batches {
+        for batch in producer.batches() {
             writeln!(
                 out,
                 "| firstSequence: {} lastSequence: {} baseOffset: {} lastOffset: {}",
-                batch.first_sequence, batch.last_sequence, batch.base_offset, batch.last_offset
+                batch.first_sequence,
+                batch.last_sequence(),
+                batch.base_offset,
+                batch.last_offset()
             )?;
         }
     }

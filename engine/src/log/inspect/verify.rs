@@ -12,7 +12,7 @@ use super::{Stats, take_stock, while_files_go};
 use crate::{
     batch::{CodecError, Header, RecordError, validate},
     io::{Disk, OpenMode, buf::Chain},
-    limits::{DECOMPRESSED_BATCH_CAP_BYTES, SMALL_FILE_CAP_BYTES},
+    limits::{DECOMPRESSED_BATCH_CAP_BYTES, PRODUCER_SNAPSHOT_CAP_BYTES},
     log::{
         format::{
             durable_end,
@@ -258,7 +258,7 @@ impl<D: Disk> Pass<'_, D> {
     }
 
     async fn small_file<T>(&mut self, path: PathBuf, decode: fn(&[u8]) -> Option<T>) {
-        match self.disk.read_file(&path, SMALL_FILE_CAP_BYTES).await {
+        match self.disk.read_file(&path, PRODUCER_SNAPSHOT_CAP_BYTES).await {
             Ok(bytes) if decode(&bytes).is_some() => {}
             Ok(_) => self.report_corrupt(&path, "the file is corrupt", REBUILT),
             Err(error) => self.report_corrupt(&path, error, REBUILT),

@@ -7,7 +7,7 @@
 
 use std::{io, rc::Rc, time::Duration};
 
-use super::delete;
+use super::{delete, producer_expiry};
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env, OpenMode},
@@ -98,6 +98,7 @@ pub(crate) async fn apply_retention<E: Env>(
     let check = Check { now_ms, jump: shared.volume.clock_jump(), local };
     shared.volume.health().failure().map_or(Ok(()), Err)?;
     displaced::check(shared).await;
+    producer_expiry::expire(shared, now_ms).await;
     let active = shared.state.borrow_mut().active().base;
     resolve_age(shared, active, check).await;
     let flush = {
@@ -105,8 +106,6 @@ pub(crate) async fn apply_retention<E: Env>(
         if let Some(error) = state.status.refusal() {
             return Err(error.clone());
         }
-        let expiration_ms = state.settings.producer_id_expiration_ms;
-        state.producers.expire(now_ms + check.jump.accepted_ms(expiration_ms), expiration_ms);
         // Compaction has removed the aborted records before the first dirty offset.
         let first = state.segments.front().map_or(Offset(0), |segment| segment.base);
         let gone = first.max(state.tasks.cleaner.first_dirty());

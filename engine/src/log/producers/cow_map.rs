@@ -2,14 +2,57 @@
 //! bucket.
 //!
 //! Invariant: a bucket holds at most [`COW_MAP_BUCKET_ENTRIES`] entries on average. A clone costs
-//! one pointer per bucket, and the first change after it copies one bucket. A client that picks IDs
-//! from a single bucket makes only that bucket expensive. Removing entries frees their memory.
+//! one pointer per bucket, and the first change after it copies one bucket. A bucket is a sorted
+//! array, which wastes far less memory than a hash table. Removing entries frees their memory.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    hash::{BuildHasher, RandomState},
+    ops::Range,
+    sync::{Arc, LazyLock},
+};
 
 use crate::{limits::COW_MAP_BUCKET_ENTRIES, types::ProducerId};
 
-type Bucket<V> = HashMap<ProducerId, V>;
+/// The most entries by which a full bucket grows.
+const GROWTH: usize = 4;
+
+/// Keeps a client from choosing IDs that all fall into one bucket.
+#[expect(clippy::disallowed_methods, reason = "as in a HashMap, it only decides the order")]
+static HASH_KEY: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(0));
+
+/// The IDs are apart from the values, so that a search reads few cache lines.
+#[derive(Clone, Debug)]
+struct Bucket<V> {
+    ids: Vec<ProducerId>,
+    values: Vec<V>,
+}
+
+impl<V> Bucket<V> {
+    fn new() -> Self {
+        Self { ids: Vec::new(), values: Vec::new() }
+    }
+
+    fn insert(&mut self, at: usize, id: ProducerId, value: V) {
+        assert_eq!(self.ids.len(), self.values.len(), "each ID has a value");
+        if self.values.len() == self.values.capacity() {
+            let more = self.values.len().clamp(1, GROWTH);
+            self.ids.reserve_exact(more);
+            self.values.reserve_exact(more);
+        }
+        self.ids.insert(at, id);
+        self.values.insert(at, value);
+    }
+
+    /// Moves the entries that `goes` selects into a new bucket.
+    fn split_off(&mut self, goes: impl Fn(ProducerId, &V) -> bool) -> Self {
+        let (all, mut gone) = (std::mem::replace(self, Self::new()), Self::new());
+        for (id, value) in all.ids.into_iter().zip(all.values) {
+            let bucket = if goes(id, &value) { &mut gone } else { &mut *self };
+            bucket.insert(bucket.ids.len(), id, value);
+        }
+        gone
+    }
+}
 
 /// The map.
 #[derive(Clone, Debug)]
@@ -27,8 +70,9 @@ impl<V> Default for CowMap<V> {
 
 /// The index of the bucket for `id`, out of `buckets`.
 fn bucket_of(id: ProducerId, buckets: usize) -> usize {
-    // Ids are given out in a row; the upper half of the product depends on all of their bits.
-    let mixed = id.0.cast_unsigned().wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
+    const ODD: u64 = 0x9E37_79B9_7F4A_7C15;
+    let product = (id.0.cast_unsigned() ^ *HASH_KEY).wrapping_mul(ODD);
+    let mixed = (product ^ (product >> 32)).wrapping_mul(ODD) >> 32;
     let at = usize::try_from(mixed).expect("32 bits") & (buckets.next_power_of_two() - 1);
     if at < buckets { at } else { parent_of(at) }
 }
@@ -39,18 +83,14 @@ fn parent_of(at: usize) -> usize {
     at - (1 << at.ilog2())
 }
 
-/// Frees a bucket's excess capacity, with slack so that not every change reallocates.
-fn tighten<V>(bucket: &mut Bucket<V>) {
-    bucket.shrink_to(bucket.len() + bucket.len() / 2);
-}
-
 impl<V: Clone> CowMap<V> {
     /// The entry of `id`.
     pub(crate) fn get(&self, id: ProducerId) -> Option<&V> {
         if self.buckets.is_empty() {
             return None;
         }
-        self.buckets[bucket_of(id, self.buckets.len())].get(&id)
+        let bucket = &self.buckets[bucket_of(id, self.buckets.len())];
+        Some(&bucket.values[bucket.ids.binary_search(&id).ok()?])
     }
 
     /// The entry of `id`, made by `make` if there is none.
@@ -59,20 +99,19 @@ impl<V: Clone> CowMap<V> {
             self.grow();
         }
         let at = bucket_of(id, self.buckets.len());
-        Arc::make_mut(&mut self.buckets[at]).entry(id).or_insert_with(|| {
+        let bucket = Arc::make_mut(&mut self.buckets[at]);
+        let at = bucket.ids.binary_search(&id).unwrap_or_else(|at| {
             self.len += 1;
-            make()
-        })
+            bucket.insert(at, id, make());
+            at
+        });
+        &mut bucket.values[at]
     }
 
     /// Puts an entry in, in place of one that is there.
     pub(crate) fn insert(&mut self, id: ProducerId, value: V) {
-        if self.len >= self.buckets.len() * COW_MAP_BUCKET_ENTRIES {
-            self.grow();
-        }
-        let at = bucket_of(id, self.buckets.len());
-        let replaced = Arc::make_mut(&mut self.buckets[at]).insert(id, value);
-        self.len += usize::from(replaced.is_none());
+        let entry = self.entry(id, || value.clone());
+        *entry = value;
     }
 
     /// Takes the entry of `id` out, if there is one.
@@ -80,24 +119,28 @@ impl<V: Clone> CowMap<V> {
         if self.get(id).is_some() {
             let at = bucket_of(id, self.buckets.len());
             let bucket = Arc::make_mut(&mut self.buckets[at]);
-            bucket.remove(&id);
-            tighten(bucket);
+            let at = bucket.ids.partition_point(|other| *other < id);
+            bucket.ids.remove(at);
+            bucket.values.remove(at);
+            bucket.ids.shrink_to_fit();
+            bucket.values.shrink_to_fit();
             self.len -= 1;
             self.shrink();
         }
     }
 
-    /// Takes out all that `keeps` is false for.
-    pub(crate) fn retain(&mut self, keeps: impl Fn(&V) -> bool) {
-        for bucket in &mut self.buckets {
-            if !bucket.values().all(&keeps) {
-                let bucket = Arc::make_mut(bucket);
-                bucket.retain(|_, value| keeps(value));
-                tighten(bucket);
+    /// Removes the entries of these `buckets` for which `keeps` is false.
+    pub(crate) fn retain(&mut self, buckets: Range<usize>, keeps: impl Fn(&V) -> bool) {
+        for bucket in self.buckets.iter_mut().take(buckets.end).skip(buckets.start) {
+            if !bucket.values.iter().all(&keeps) {
+                self.len -= Arc::make_mut(bucket).split_off(|_, value| !keeps(value)).ids.len();
             }
         }
-        self.len = self.buckets.iter().map(|bucket| bucket.len()).sum();
         self.shrink();
+    }
+
+    pub(crate) fn buckets(&self) -> usize {
+        self.buckets.len()
     }
 
     /// Number of entries.
@@ -107,7 +150,7 @@ impl<V: Clone> CowMap<V> {
 
     /// All entries, in no order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (ProducerId, &V)> {
-        self.buckets.iter().flat_map(|bucket| bucket.iter()).map(|(id, value)| (*id, value))
+        self.buckets.iter().flat_map(|bucket| bucket.ids.iter().copied().zip(&bucket.values))
     }
 
     /// Reduces the number of buckets if a quarter of them would do.
@@ -117,7 +160,10 @@ impl<V: Clone> CowMap<V> {
             && let Some(last) = self.buckets.pop()
         {
             let parent = parent_of(self.buckets.len());
-            Arc::make_mut(&mut self.buckets[parent]).extend(Arc::unwrap_or_clone(last));
+            let parent = Arc::make_mut(&mut self.buckets[parent]);
+            for (id, value) in last.ids.iter().zip(&last.values) {
+                parent.insert(parent.ids.partition_point(|it| it < id), *id, value.clone());
+            }
         }
     }
 
@@ -126,8 +172,7 @@ impl<V: Clone> CowMap<V> {
         let (at, mut new) = (self.buckets.len(), Bucket::new());
         if at > 0 {
             let parent = Arc::make_mut(&mut self.buckets[parent_of(at)]);
-            new.extend(parent.extract_if(|id, _| bucket_of(*id, at + 1) == at));
-            tighten(parent);
+            new = parent.split_off(|id, _| bucket_of(id, at + 1) == at);
         }
         self.buckets.push(Arc::new(new));
     }
@@ -136,6 +181,14 @@ impl<V: Clone> CowMap<V> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl<V> CowMap<V> {
+        pub(crate) fn allocated_bytes(&self) -> usize {
+            let entries =
+                |it: &Bucket<V>| it.ids.capacity() * 8 + it.values.capacity() * size_of::<V>();
+            self.buckets.iter().map(|it| 128 + entries(it)).sum()
+        }
+    }
 
     fn filled(count: i64) -> CowMap<i64> {
         let mut map = CowMap::default();
@@ -152,7 +205,7 @@ mod tests {
         assert_eq!((map.get(ProducerId(20_000)), map.len()), (Some(&2), 10_001));
         map.remove(ProducerId(20_000));
         map.remove(ProducerId(20_000));
-        map.retain(|value| value % 2 == 0);
+        map.retain(0..usize::MAX, |value| value % 2 == 0);
         assert_eq!((map.len(), map.get(ProducerId(7))), (5_000, None));
         let mut left: Vec<_> = map.iter().map(|(id, value)| (id.0, *value)).collect();
         left.sort_unstable();
@@ -173,16 +226,14 @@ mod tests {
 
     #[test]
     fn what_goes_gives_its_memory_back() {
-        let capacity = |map: &CowMap<i64>| -> usize {
-            map.buckets.iter().map(|bucket| bucket.capacity() + 1).sum()
-        };
+        let capacity = CowMap::allocated_bytes;
         for by_one in [false, true] {
             let mut map = filled(100_000);
             let full = capacity(&map);
             if by_one {
                 (1_000..100_000).for_each(|n| map.remove(ProducerId(n)));
             } else {
-                map.retain(|value| *value < 1_000);
+                map.retain(0..usize::MAX, |value| *value < 1_000);
             }
             assert_eq!((map.len(), map.get(ProducerId(999))), (1_000, Some(&999)));
             assert!(capacity(&map) <= full / 30, "{} of {full}", capacity(&map));
@@ -199,12 +250,12 @@ mod tests {
         let pairs = map.buckets.iter().zip(&copy.buckets);
         let apart: Vec<_> = pairs.filter(|(ours, theirs)| !Arc::ptr_eq(ours, theirs)).collect();
         assert_eq!(apart.len(), 1);
-        let longest = copy.buckets.iter().map(|bucket| bucket.len()).max();
+        let longest = copy.buckets.iter().map(|bucket| bucket.ids.len()).max();
         assert!(
             longest <= Some(4 * COW_MAP_BUCKET_ENTRIES),
             "ids in a row are spread: {longest:?}"
         );
-        map.retain(|value| *value != 5);
+        map.retain(0..usize::MAX, |value| *value != 5);
         assert_eq!((copy.len(), map.len()), (100_000, 99_999));
     }
 }

@@ -5,109 +5,29 @@
 //! sequence 0, and a lower epoch is refused.
 //!
 //! Invariant: the state follows from batch headers and markers, so recovery can rebuild it. An
-//! unknown producer may start at any sequence, because retention or eviction may have removed its
-//! state. A retry from an evicted producer is appended again, so the longest idle ones are evicted
-//! first.
+//! unknown producer may start at any sequence, because its state may have expired. A retry from
+//! such a producer is appended again, so only a long silence makes a leader forget one.
 //!
 //! Because a producer may start anywhere, a low sequence number does not prove that a batch is
 //! stored. The state therefore counts the sequence numbers that the log has seen without a gap.
 
 pub(crate) mod aborted;
 pub(crate) mod cow_map;
+mod producer;
 pub(crate) mod transactions;
 
-use smallvec::SmallVec;
+use std::ops::Range;
 
 use crate::{
     batch::{EndMarker, Header},
-    limits::{PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG, STORED_SEQUENCES_MAX},
+    limits::{PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG_MAX},
     types::{Offset, ProducerId},
 };
 use cow_map::CowMap;
+pub use producer::ActiveProducer;
+pub(crate) use producer::{Producer, ProducerBatch};
+use producer::{next_sequence, sequences_between};
 use transactions::Transactions;
-
-/// One remembered batch of a producer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ProducerBatch {
-    pub(crate) first_sequence: i32,
-    pub(crate) last_sequence: i32,
-    pub(crate) base_offset: Offset,
-    pub(crate) last_offset: Offset,
-    pub(crate) timestamp_ms: i64,
-}
-
-/// What is known of one producer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Producer {
-    pub(crate) epoch: i16,
-    /// Epoch of the transaction coordinator that wrote its last marker; -1 until there is one.
-    pub(crate) coordinator_epoch: i32,
-    /// First offset of its open transaction.
-    pub(crate) transaction_start: Option<Offset>,
-    /// Largest timestamp of its last batch.
-    pub(crate) last_timestamp_ms: i64,
-    /// When that batch came, by the broker's clock; 0 where that was before the start. Silence
-    /// counts from here: records may be of any time.
-    pub(crate) heard_ms: i64,
-    /// Oldest first.
-    pub(crate) batches: SmallVec<[ProducerBatch; PRODUCER_BATCHES_KEPT]>,
-    /// How many sequence numbers directly before the oldest of `batches` are known to be stored.
-    pub(crate) earlier_sequences: u32,
-}
-
-impl Producer {
-    fn begin_epoch(&mut self, epoch: i16) {
-        self.epoch = epoch;
-        self.batches.clear();
-        self.earlier_sequences = 0;
-    }
-
-    /// Drops the oldest batch and counts its sequence numbers. A gap follows it if compaction has
-    /// removed a batch or a leader had forgotten the producer. The count then starts again.
-    fn forget_oldest_batch(&mut self) {
-        let oldest = self.batches.remove(0);
-        let next = next_sequence(oldest.last_sequence);
-        self.earlier_sequences = if self.batches[0].first_sequence == next {
-            let count = sequences_between(oldest.first_sequence, next);
-            (self.earlier_sequences + count).min(STORED_SEQUENCES_MAX)
-        } else {
-            0
-        };
-    }
-
-    fn describe(&self, id: ProducerId) -> ActiveProducer {
-        ActiveProducer {
-            id,
-            epoch: self.epoch,
-            last_sequence: self.batches.last().map_or(-1, |batch| batch.last_sequence),
-            last_timestamp_ms: self.last_timestamp_ms,
-            coordinator_epoch: self.coordinator_epoch,
-            transaction_start: self.transaction_start,
-        }
-    }
-
-    /// Offset of its last record; before all others where no batch is remembered.
-    fn last_offset(&self) -> Offset {
-        self.batches.last().map_or(Offset(-1), |batch| batch.last_offset)
-    }
-}
-
-/// What others are told of a producer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ActiveProducer {
-    /// Its id.
-    pub id: ProducerId,
-    /// Its epoch.
-    pub epoch: i16,
-    /// Sequence number of its last record; -1 where no batch is remembered.
-    pub last_sequence: i32,
-    /// Largest timestamp of its last batch, in milliseconds; -1 where there is none.
-    pub last_timestamp_ms: i64,
-    /// Epoch of the transaction coordinator that wrote its last marker; -1 until there is one.
-    pub coordinator_epoch: i32,
-    /// First offset of its open transaction.
-    pub transaction_start: Option<Offset>,
-}
 
 /// What an arriving batch is to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,8 +57,6 @@ pub(crate) enum SequenceCheck {
 pub(crate) struct Producers {
     known: CowMap<Producer>,
     transactions: Transactions,
-    /// Those that were not known before, since they were last asked for.
-    new_count: usize,
     /// The time, by the broker's clock, as far as it was told.
     now_ms: i64,
     /// When it was first looked for silent ones.
@@ -172,6 +90,13 @@ impl Producers {
             && self.known.get(header.producer_id).is_none_or(|it| it.transaction_start.is_none())
     }
 
+    /// Whether a client's batch would add a producer. Markers and the broker's own batches have no
+    /// sequence numbers.
+    pub(crate) fn is_from_new_client(&self, header: &Header) -> bool {
+        let is_own = header.is_control() || (header.is_transactional() && header.base_sequence < 0);
+        header.is_idempotent() && !is_own && self.known.get(header.producer_id).is_none()
+    }
+
     fn check_known(producer: &Producer, header: &Header) -> SequenceCheck {
         if header.producer_epoch < producer.epoch {
             return SequenceCheck::OldEpoch { current: producer.epoch };
@@ -189,12 +114,12 @@ impl Producers {
         }
         let (first, last) = (header.base_sequence, header.last_sequence());
         let same =
-            |batch: &&ProducerBatch| batch.first_sequence == first && batch.last_sequence == last;
-        if let Some(batch) = producer.batches.iter().find(same) {
+            |batch: &&ProducerBatch| batch.first_sequence == first && batch.last_sequence() == last;
+        if let Some(batch) = producer.batches().iter().find(same) {
             return SequenceCheck::Duplicate(*batch);
         }
         // Without a batch, a marker has begun this epoch.
-        match producer.batches.last().map_or(0, |batch| next_sequence(batch.last_sequence)) {
+        match producer.batches().last().map_or(0, |batch| next_sequence(batch.last_sequence())) {
             expected if expected != first => SequenceCheck::OutOfOrder { expected },
             _ => SequenceCheck::New,
         }
@@ -205,7 +130,7 @@ impl Producers {
     pub(crate) fn stored_before(&self, header: &Header) -> Option<Offset> {
         let producer = self.known.get(header.producer_id)?;
         let oldest =
-            producer.batches.first().filter(|_| producer.epoch == header.producer_epoch)?;
+            producer.batches().first().filter(|_| producer.epoch == header.producer_epoch)?;
         let age = |sequence| sequences_between(sequence, oldest.first_sequence);
         let (first, last) = (age(header.base_sequence), age(header.last_sequence()));
         let is_stored = (1..=first).contains(&last) && first <= producer.earlier_sequences;
@@ -214,8 +139,8 @@ impl Producers {
 
     /// Whether a producer has as many batches beyond `ack_end` as Kafka's clients keep in flight.
     pub(crate) fn is_blocked(&self, id: ProducerId, ack_end: Offset) -> bool {
-        self.known.get(id).is_some_and(|Producer { batches, .. }| {
-            batches.len() == PRODUCER_BATCHES_KEPT && batches[0].last_offset >= ack_end
+        self.known.get(id).map(Producer::batches).is_some_and(|batches| {
+            batches.len() == PRODUCER_BATCHES_KEPT && batches[0].last_offset() >= ack_end
         })
     }
 
@@ -241,17 +166,10 @@ impl Producers {
         if header.is_transactional() && header.base_sequence < 0 {
             return;
         }
-        if producer.batches.len() == PRODUCER_BATCHES_KEPT {
-            producer.forget_oldest_batch();
-        }
-        let is_in_order =
-            producer.batches.last().is_none_or(|last| last.last_offset < header.base_offset);
-        assert!(is_in_order, "batches are remembered in the order of their offsets");
-        producer.batches.push(ProducerBatch {
+        producer.push(ProducerBatch {
             first_sequence: header.base_sequence,
-            last_sequence: header.last_sequence(),
+            last_offset_delta: header.last_offset_delta,
             base_offset: header.base_offset,
-            last_offset: header.last_offset(),
             timestamp_ms: header.max_timestamp_ms,
         });
     }
@@ -273,24 +191,13 @@ impl Producers {
 
     /// The producer of a batch, which is added if it is new.
     fn touch(&mut self, header: &Header) -> (&mut Producer, &mut Transactions) {
-        if self.known.len() >= PRODUCERS_PER_LOG && self.known.get(header.producer_id).is_none() {
-            self.evict_oldest();
+        let id = header.producer_id;
+        if self.known.len() >= PRODUCERS_PER_LOG_MAX && self.known.get(id).is_none() {
+            self.keep_newest(PRODUCERS_PER_LOG_MAX / 8 * 7);
         }
-        let (new_count, now_ms) = (&mut self.new_count, self.now_ms);
-        let producer = self.known.entry(header.producer_id, || {
-            *new_count += 1;
-            Producer {
-                epoch: header.producer_epoch,
-                coordinator_epoch: -1,
-                transaction_start: None,
-                last_timestamp_ms: -1,
-                heard_ms: now_ms,
-                batches: SmallVec::new(),
-                earlier_sequences: 0,
-            }
-        });
+        let producer = self.known.entry(id, || Producer::new(header.producer_epoch));
         producer.last_timestamp_ms = header.max_timestamp_ms;
-        producer.heard_ms = now_ms;
+        producer.heard_ms = self.now_ms;
         (producer, &mut self.transactions)
     }
 
@@ -302,27 +209,32 @@ impl Producers {
         &mut self.transactions
     }
 
-    /// Forgets producers silent for `expiration_ms`, but none with an open transaction. Those that
-    /// a startup has found count as silent since the first look.
-    pub(crate) fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
+    /// The number of parts in which [`Producers::expire`] can be called.
+    pub(crate) fn buckets(&self) -> usize {
+        self.known.buckets()
+    }
+
+    /// Forgets the producers of these `buckets` that have been silent for `expiration_ms` and have
+    /// no open transaction. Those that a startup has found count as silent since the first call.
+    pub(crate) fn expire(&mut self, buckets: Range<usize>, now_ms: i64, expiration_ms: i64) {
         let looked_ms = *self.looked_ms.get_or_insert(now_ms);
-        self.known.retain(|producer| {
+        self.known.retain(buckets, |producer| {
             let since_ms = if producer.heard_ms > 0 { producer.heard_ms } else { looked_ms };
             producer.transaction_start.is_some() || now_ms.saturating_sub(since_ms) < expiration_ms
         });
     }
 
-    /// Forgets the eighth of the producers that has been silent longest, but none with an open
-    /// transaction; so many at once that the search is rare. The order is that of the log: clients
-    /// choose their timestamps, and may all choose the same.
-    pub(crate) fn evict_oldest(&mut self) {
+    /// Forgets all but `count` producers, but none with an open transaction. Their age is their
+    /// place in the log, because clients choose their timestamps.
+    pub(crate) fn keep_newest(&mut self, count: usize) {
+        let Some(last) = self.len().checked_sub(count + 1) else { return };
         let idle = self.known.iter().filter(|(_, producer)| producer.transaction_start.is_none());
         let mut ranks: Vec<_> = idle.map(|(id, producer)| (producer.last_offset(), id)).collect();
         if ranks.is_empty() {
             return;
         }
-        let eighth = ranks.len() / 8;
-        let (older, newest_to_go, _) = ranks.select_nth_unstable(eighth);
+        let last = last.min(ranks.len() - 1);
+        let (older, newest_to_go, _) = ranks.select_nth_unstable(last);
         for (_, id) in older.iter().chain([&*newest_to_go]) {
             self.known.remove(*id);
         }
@@ -339,16 +251,11 @@ impl Producers {
 
     /// First offsets, ascending, of the batches before `end` that are remembered.
     pub(crate) fn named_before(&self, end: Offset) -> Vec<Offset> {
-        let batches = self.known.iter().flat_map(|(_, producer)| &producer.batches);
+        let batches = self.known.iter().flat_map(|(_, producer)| producer.batches());
         let bases = batches.map(|batch| batch.base_offset).filter(|base| *base < end);
         let mut bases: Vec<Offset> = bases.collect();
         bases.sort_unstable();
         bases
-    }
-
-    /// How many producers have been met since the last call.
-    pub(crate) fn take_new_count(&mut self) -> usize {
-        std::mem::take(&mut self.new_count)
     }
 
     /// Number of producers known.
@@ -381,20 +288,9 @@ impl Producers {
 
     /// Puts a producer back as a snapshot has it.
     pub(crate) fn restore(&mut self, id: ProducerId, producer: Producer) {
-        self.new_count += 1;
         producer.transaction_start.inspect(|start| self.transactions.begin(*start));
         self.known.insert(id, producer);
     }
-}
-
-/// The sequence behind `last`: wraps from `i32::MAX` to 0.
-fn next_sequence(last: i32) -> i32 {
-    last.checked_add(1).unwrap_or(0)
-}
-
-/// The steps from sequence `from` to `to`, with the same wrap.
-fn sequences_between(from: i32, to: i32) -> u32 {
-    (to.wrapping_sub(from) & i32::MAX).cast_unsigned()
 }
 
 #[cfg(test)]
@@ -411,18 +307,27 @@ mod tests {
         header
     }
 
-    /// With one timestamp for all, or with ones that run backwards, the bound once dropped every
-    /// producer or the newest ones, and what they sent again was appended twice.
+    #[test]
+    fn a_producer_takes_no_more_memory_than_is_counted_for_it() {
+        let mut producers = Producers::default();
+        for count in 1..=20_000_u16 {
+            producers.remember(&batch(count.into(), count.into(), 0));
+            let counted = usize::from(count.max(50)) * crate::limits::PRODUCER_STATE_BYTES;
+            assert!(producers.known.allocated_bytes() <= counted, "with {count} producers");
+        }
+    }
+
     #[test]
     fn the_bound_forgets_an_eighth_by_place_in_the_log_whatever_the_timestamps() {
-        let most = i64::try_from(PRODUCERS_PER_LOG).expect("a small number");
+        let most = 8_000;
         for step_ms in [0, -1, 1] {
             let mut producers = Producers::default();
             for at in 0..most {
                 producers.remember(&batch(at, at, 1_000_000 + at * step_ms));
             }
+            producers.keep_newest(7_000);
             producers.remember(&batch(most, most, 1_000_000));
-            let gone = most / 8 + 1;
+            let gone = most / 8;
             assert_eq!(i64::try_from(producers.len()).expect("small"), most - gone + 1);
             for at in [gone, most - 1, most] {
                 let outcome = producers.check_sequence(&batch(at, 0, 0));
@@ -444,7 +349,7 @@ mod tests {
         producers.at(now_ms).remember(&batch(2, 1, 0));
         producers.remember(&batch(3, 2, i64::MAX));
         for (later_ms, left) in [(0, 3), (DAY_MS - 1, 3), (DAY_MS, 0)] {
-            producers.expire(now_ms + later_ms, DAY_MS);
+            producers.expire(0..1, now_ms + later_ms, DAY_MS);
             assert_eq!(producers.len(), left, "{later_ms} later");
         }
     }
@@ -477,7 +382,7 @@ mod tests {
 
     #[test]
     fn the_bound_forgets_no_open_transaction() {
-        let most = i64::try_from(PRODUCERS_PER_LOG).expect("a small number");
+        let most = i64::try_from(PRODUCERS_PER_LOG_MAX).expect("a small number");
         let mut producers = Producers::default();
         for at in 0..most {
             producers.remember(&batch(at, at, 0));

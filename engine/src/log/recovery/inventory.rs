@@ -8,7 +8,10 @@ use std::{collections::BTreeSet, io, path::Path};
 use super::{superseded, swap};
 use crate::{
     io::{Disk, DiskFile, Env},
-    limits::{DIRECT_ALIGNMENT_BYTES, NAMES_PARSED_IN_PLACE, SMALL_FILE_CAP_BYTES},
+    limits::{
+        DIRECT_ALIGNMENT_BYTES, NAMES_PARSED_IN_PLACE, PRODUCER_SNAPSHOT_CAP_BYTES,
+        SMALL_FILE_CAP_BYTES,
+    },
     log::{
         format::{
             cleaner_offset,
@@ -320,7 +323,7 @@ async fn read_producers<D: Disk>(
     }
     for offset in names.snapshots.iter().rev().filter(|offset| boundaries.contains(offset)) {
         let path = dir.join(file_name(*offset, PRODUCERS_SUFFIX));
-        let bytes = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
+        let bytes = read_rebuildable(disk, &path, PRODUCER_SNAPSHOT_CAP_BYTES).await?;
         if let Some(bytes) = bytes
             && let Some((producers, end)) = decode_snapshot(bytes).await
             && end == *offset

@@ -36,7 +36,7 @@ use segment::Segment;
 use status::Status;
 use tail::{Evicted, Tail};
 use tasks::{Tasks, journaled::JournalKind};
-use volume::{Volume, record_cache::LogKey};
+use volume::{Volume, producer_budget::CountedProducers, record_cache::LogKey};
 use writer::Writer;
 
 /// The file type of an environment's disk.
@@ -59,6 +59,7 @@ pub(crate) struct Shared<E: Env> {
     pub(crate) on_advance: RefCell<Option<OnAdvance>>,
     /// Something that a task of this log may wait for has changed.
     pub(crate) changed: Event,
+    pub(crate) counted_producers: CountedProducers,
 }
 
 /// The mutable state of one log: its contents, and the state of each of its tasks.
@@ -268,6 +269,7 @@ impl<E: Env> Drop for PathGuard<E> {
 
 impl<E: Env> Drop for Shared<E> {
     fn drop(&mut self) {
+        self.volume.producer_budget().update(&self.counted_producers, 0);
         self.forget_all_cached();
         self.volume.record_cache().inspect(|cache| cache.forget_reader(self.key));
     }
@@ -295,6 +297,12 @@ impl<E: Env> Shared<E> {
     /// Removes all batches of this log from the record cache.
     pub(crate) fn forget_all_cached(&self) {
         self.forget_cached(Offset(0)..Offset(i64::MAX));
+    }
+
+    /// Tells the volume how many producers this log knows.
+    pub(crate) fn count_producers(&self) {
+        let producers = self.state.borrow().producers.len();
+        self.volume.producer_budget().update(&self.counted_producers, producers);
     }
 
     /// The disk of this log.

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    limits::{PRODUCERS_PER_LOG, PRODUCERS_PER_VOLUME},
+    limits::{PRODUCER_RETRY_MS, PRODUCER_STATE_BYTES, PRODUCERS_PER_LOG},
     types::ProducerId,
 };
 
@@ -41,53 +41,63 @@ fn known(logs: &[Log<FakeEnv>]) -> usize {
     logs.iter().map(|log| log.shared.state.borrow().producers.len()).sum()
 }
 
-/// The only bound was that of each log: 100 partitions held gigabytes for whoever made up ids.
+fn is_refused(world: &World, log: &Log<FakeEnv>, producer: i64) -> bool {
+    let result = world.send(log, &[b"x"], &options(producer));
+    matches!(result, Err(AppendError::Failed(error)) if error.kind() == crate::error::Kind::Full)
+}
+
+fn check_retention(world: &World, logs: &[Log<FakeEnv>], later_ms: i64) {
+    for log in logs.iter().cloned() {
+        let now_ms = log.guarded_wall_ms() + later_ms;
+        world.sim.block_on(async move { log.apply_retention(now_ms).await }).expect("retention");
+    }
+}
+
 #[test]
 fn a_flood_of_producers_is_bounded_and_costs_other_partitions_nothing() {
     let world = World::fresh();
-    let logs = open_logs(&world, 8);
-    let (quiet, flooded) = logs.split_first().expect("eight");
-    let first = world.send(quiet, &[b"x"], &options(7)).expect("taken");
-    for log in flooded {
-        flood(&world, log, PRODUCERS_PER_LOG / 2);
-        assert!(known(&logs) <= PRODUCERS_PER_VOLUME, "{}", known(&logs));
-    }
-    assert!(known(&logs) >= PRODUCERS_PER_VOLUME / 2, "no more go than must");
-    let again = world.send(quiet, &[b"x"], &options(7)).expect("known");
-    assert_eq!((again.duplicate, again.base_offset), (true, first.base_offset));
-    for log in flooded {
-        let newest = i64::try_from(PRODUCERS_PER_LOG / 2).expect("small") - 2;
-        assert!(world.send(log, &[b"x"], &options(newest)).expect("known").duplicate);
-    }
+    let logs = open_logs(&world, 2);
+    let (quiet, flooded) = (&logs[0], &logs[1]);
+    quiet.shared.volume.set_producer_state_limit(100 * PRODUCER_STATE_BYTES);
+    world.send(quiet, &[b"x"], &options(7)).expect("taken");
+    assert_eq!((0..200).find(|id| is_refused(&world, flooded, *id)), Some(99));
+    assert!(!world.send(quiet, &[b"x"], &options(8)).expect("its reserve").duplicate);
+    world.send(flooded, &[b"x"], &BatchOptions::default()).expect("it needs no state");
+    check_retention(&world, &logs, PRODUCER_RETRY_MS - 60_000);
+    assert!((0..99).all(|id| world.send(flooded, &[b"x"], &options(id)).expect("known").duplicate));
+    assert!(is_refused(&world, flooded, 99));
+    check_retention(&world, &logs, PRODUCER_RETRY_MS);
+    assert!(!is_refused(&world, flooded, 99));
+    assert!(world.send(quiet, &[b"x"], &options(7)).expect("known").duplicate);
 }
 
 #[test]
-fn a_flood_over_many_partitions_is_bounded() {
+fn silent_producers_expire_early_only_while_memory_is_short() {
     let world = World::fresh();
-    let logs = open_logs(&world, 300);
-    for log in &logs {
-        flood(&world, log, 1_000);
-        assert!(known(&logs) <= PRODUCERS_PER_VOLUME, "{}", known(&logs));
-    }
-    assert!(known(&logs) >= PRODUCERS_PER_VOLUME / 2, "no more go than must");
+    let logs = open_logs(&world, 30);
+    let volume = &logs[0].shared.volume;
+    volume.set_producer_state_limit(1 << 30);
+    logs.iter().for_each(|log| flood(&world, log, 10_000));
+    check_retention(&world, &logs, 0);
+    check_retention(&world, &logs, PRODUCER_RETRY_MS);
+    assert_eq!(known(&logs), 300_000);
+    volume.set_producer_state_limit(300_000 * PRODUCER_STATE_BYTES);
+    check_retention(&world, &logs, PRODUCER_RETRY_MS);
+    assert_eq!(known(&logs), 220_000);
+    assert_eq!(volume.producer_state_use().0, 220_000 * PRODUCER_STATE_BYTES);
 }
 
-/// A start reads as many again as were remembered.
 #[test]
-fn a_start_is_bounded_too() {
-    let mut world = World::fresh();
-    let dirs: Vec<_> = (0..5).map(|n| PathBuf::from(format!("/data/topic-{n}"))).collect();
-    for dir in &dirs {
-        // Each by itself, so that all of them are written down.
-        world = World::new(world.sim);
-        let (log, _) = world.open_at(dir, &Settings::default());
-        // What is written down lies before the end, or is not believed.
-        flood_at(&world, &log, PRODUCERS_PER_LOG / 2, |_| Offset(0));
-        world.close(&log);
-    }
+fn a_restart_with_less_memory_keeps_every_producer_and_refuses_new_ones() {
+    let world = World::fresh();
+    let logs = open_logs(&world, 1);
+    // A snapshot is valid only if its batches lie before its end.
+    flood_at(&world, &logs[0], PRODUCERS_PER_LOG + 1, |_| Offset(0));
+    world.close(&logs[0]);
     let world = World::new(world.sim);
-    let logs: Vec<_> = dirs.iter().map(|dir| world.open_at(dir, &Settings::default()).0).collect();
-    world.sim.settle();
-    let known = known(&logs);
-    assert!((PRODUCERS_PER_VOLUME / 2..=PRODUCERS_PER_VOLUME).contains(&known), "{known}");
+    let logs = open_logs(&world, 1);
+    logs[0].shared.volume.set_producer_state_limit(1 << 20);
+    check_retention(&world, &logs, 0);
+    assert_eq!(known(&logs), PRODUCERS_PER_LOG + 1);
+    assert!(is_refused(&world, &logs[0], 1 << 40));
 }

@@ -6,10 +6,10 @@
 
 use std::rc::Rc;
 
-use super::{displaced, journal, periodic_check, producer_limit, recycle, writer};
+use super::{displaced, journal, periodic_check, recycle, writer};
 use crate::{
     batch::{EndMarker, Header, TimestampType},
-    error::Error,
+    error::{Error, Kind},
     io::{Env, buf::Chain},
     limits::{
         OVERDRAFT_BATCH_SHARE, OVERDRAFT_TAIL_SHARE, QUIET_LOG_UNWRITTEN_BYTES, TAIL_BUDGET_SHARE,
@@ -58,8 +58,8 @@ pub enum AppendError {
     TransactionalRefused,
     /// The batch would begin a transaction, and the log has too many open or aborted ones.
     TooManyTransactions,
-    /// The log is failed, read-only, closing or deleted. If the kind is `Full`, it is out of space
-    /// or descriptors and will resume.
+    /// The log is failed, read-only, closing or deleted. If the kind is `Full`, it is out of space,
+    /// descriptors or memory for new producers, and will resume.
     Failed(Error),
 }
 
@@ -106,10 +106,10 @@ pub(super) fn free_memory<E: Env>(shared: &Rc<Shared<E>>, bytes: usize) {
 /// Starts the tasks that an append of `bytes` gives work to. The caller must not borrow the state.
 #[inline]
 pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>, bytes: usize) {
-    let (opened, new_producers, needs_check) = {
+    let (opened, needs_check) = {
         let mut state = shared.state.borrow_mut();
         let needs_check = state.tasks.periodic_check.try_enqueue();
-        (state.tail.take_opened(), state.producers.take_new_count(), needs_check)
+        (state.tail.take_opened(), needs_check)
     };
     if let Some(bytes) = opened {
         shared.volume.tail_budget().note(shared, bytes);
@@ -117,9 +117,7 @@ pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>, bytes: usize) {
             journal::free_memory(&shared.volume);
         }
     }
-    if new_producers > 0 {
-        producer_limit::note(shared, new_producers);
-    }
+    shared.count_producers();
     if needs_check {
         periodic_check::enqueue(shared);
     }
@@ -143,7 +141,7 @@ fn try_append<E: Env>(
         SequenceCheck::Duplicate(known) => {
             return Ok(Appended {
                 base_offset: known.base_offset,
-                last_offset: known.last_offset,
+                last_offset: known.last_offset(),
                 log_append_time_ms: append_time(header, known.timestamp_ms),
                 log_start: state.offsets.log_start(),
                 duplicate: true,
@@ -157,6 +155,12 @@ fn try_append<E: Env>(
         }
         SequenceCheck::TransactionOpen => return Err(AppendError::TransactionalRefused),
         SequenceCheck::TooManyTransactions => return Err(AppendError::TooManyTransactions),
+    }
+    if !shared.volume.producer_budget().admits(state.producers.len())
+        && state.producers.is_from_new_client(header)
+    {
+        let text = "no memory is left for another producer; raise millrace.producer.state.bytes";
+        return Err(AppendError::Failed(Error::new(Kind::Full, text)));
     }
     header.base_offset = state.offsets.log_end();
     reserve(shared, state, header, now_ms)?;

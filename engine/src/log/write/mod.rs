@@ -15,7 +15,6 @@ pub(crate) mod journal;
 pub(crate) mod out_of_space;
 pub(crate) mod periodic_check;
 pub(crate) mod preallocate;
-pub(crate) mod producer_limit;
 pub(crate) mod recovery_point;
 pub(crate) mod recycle;
 pub(crate) mod replicate;

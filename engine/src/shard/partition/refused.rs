@@ -9,22 +9,27 @@
 
 use std::{
     cell::{Cell, RefCell},
-    collections::HashMap,
+    collections::BTreeMap,
 };
 
 use crate::{
     batch::Header,
-    limits::{REFUSED_BATCH_MEMORY_MS, REFUSED_BATCHES_PER_SHARD},
+    limits::REFUSED_BATCH_MEMORY_MS,
     types::{LeaderEpoch, ProducerId, TopicPartition},
 };
 
 /// The earliest refused batch of each producer in each partition of a shard, open or not.
 #[derive(Default)]
 pub(super) struct RefusedBatches {
-    earliest: RefCell<HashMap<(TopicPartition, ProducerId), Refused>>,
+    /// The newer and the older refusals. A full table drops only the older ones.
+    generations: RefCell<[Generation; 2]>,
+    /// When the newer generation began.
+    began_ms: Cell<u64>,
     /// Until this time, a refusal may be missing because the table was full.
     incomplete_until_ms: Cell<u64>,
 }
+
+type Generation = BTreeMap<(TopicPartition, ProducerId), Refused>;
 
 #[derive(Clone, Copy)]
 struct Refused {
@@ -67,12 +72,20 @@ impl Refused {
 
 impl RefusedBatches {
     fn find(&self, partition: TopicPartition, header: &Header, now: Moment) -> Option<Refused> {
-        let refused = self.earliest.borrow().get(&(partition, header.producer_id)).copied();
+        let key = (partition, header.producer_id);
+        let refused = self.generations.borrow().iter().find_map(|it| it.get(&key).copied());
         refused.filter(|it| it.is_current(now))
     }
 
-    /// Remembers a batch that was not stored, unless an earlier one is remembered.
-    pub(super) fn note(&self, partition: TopicPartition, header: &Header, now: Moment) {
+    /// Remembers a batch that was not stored, unless an earlier one is remembered. It stays for
+    /// at least `capacity` further refusals.
+    pub(super) fn note(
+        &self,
+        partition: TopicPartition,
+        header: &Header,
+        now: Moment,
+        capacity: usize,
+    ) {
         let stays = |it: Refused| it.precedes(header) || it.producer_epoch > header.producer_epoch;
         if !header.is_idempotent()
             || header.base_sequence < 0
@@ -80,21 +93,24 @@ impl RefusedBatches {
         {
             return;
         }
-        let mut earliest = self.earliest.borrow_mut();
-        if earliest.len() == REFUSED_BATCHES_PER_SHARD {
-            earliest.clear();
-            self.incomplete_until_ms.set(now.time_ms + REFUSED_BATCH_MEMORY_MS);
+        let [newer, older] = &mut *self.generations.borrow_mut();
+        let older_expire_ms = self.began_ms.get() + REFUSED_BATCH_MEMORY_MS;
+        if newer.len() >= capacity || now.time_ms >= older_expire_ms {
+            if !older.is_empty() {
+                self.incomplete_until_ms.set(older_expire_ms);
+            }
+            *older = std::mem::take(newer);
+            self.began_ms.set(now.time_ms);
         }
         let (producer_epoch, sequence) = (header.producer_epoch, header.base_sequence);
         let refused = Refused { producer_epoch, sequence, at: now };
-        earliest.insert((partition, header.producer_id), refused);
+        newer.insert((partition, header.producer_id), refused);
     }
 
     /// The log has stored a batch of this producer, and checks its order from now on.
     pub(super) fn forget(&self, partition: TopicPartition, producer: ProducerId) {
-        let mut earliest = self.earliest.borrow_mut();
-        if !earliest.is_empty() {
-            earliest.remove(&(partition, producer));
+        for generation in &mut *self.generations.borrow_mut() {
+            generation.remove(&(partition, producer));
         }
     }
 
@@ -132,7 +148,7 @@ mod tests {
     fn the_earliest_refusal_counts_across_a_wrap_until_it_is_outdated() {
         let refused = RefusedBatches::default();
         for sequence in [3, i32::MAX - 1, 5] {
-            refused.note(ID, &batch(7, sequence), NOW);
+            refused.note(ID, &batch(7, sequence), NOW, 10);
         }
         let place = |sequence, now| refused.place(ID, &batch(7, sequence), now);
         let places = [i32::MAX - 1, i32::MAX, 3].map(|sequence| place(sequence, NOW));
@@ -144,11 +160,12 @@ mod tests {
     #[test]
     fn a_full_table_makes_unknown_producers_retry_once() {
         let refused = RefusedBatches::default();
-        for producer in (0..).take(REFUSED_BATCHES_PER_SHARD + 1) {
-            refused.note(ID, &batch(producer, 4), NOW);
+        for producer in 0..=20 {
+            refused.note(ID, &batch(producer, 4), NOW, 10);
         }
+        assert!((10..=20).all(|id| refused.place(ID, &batch(id, 5), NOW) == BehindRefused));
         assert_eq!(refused.place(ID, &batch(0, 5), NOW), Unknown);
-        refused.note(ID, &batch(0, 5), NOW);
+        refused.note(ID, &batch(0, 5), NOW, 10);
         assert_eq!(refused.place(ID, &batch(0, 4), NOW), First);
     }
 }

@@ -19,6 +19,7 @@ use super::{
 use crate::{
     batch::Header,
     io::Env,
+    limits::{PRODUCER_STATE_BYTES, REFUSED_BATCHES_PER_SHARD},
     shard::context::Context,
     types::{IdMap, LeaderEpoch, ProducerId, TopicPartition},
 };
@@ -80,8 +81,14 @@ impl<E: Env> Table<E> {
     pub(in crate::shard) fn note_refused(&self, id: TopicPartition, header: &Header) {
         // A second copy of a stored batch may never be retried.
         if !self.find(id).is_some_and(|it| header.is_plausible() && it.log().is_duplicate(header)) {
-            self.refused.note(id, header, self.moment(id));
+            self.refused.note(id, header, self.moment(id), self.refusal_capacity());
         }
+    }
+
+    /// A quarter of the producers that fit into memory may return at once after they have expired.
+    fn refusal_capacity(&self) -> usize {
+        let limits = self.context.directories().iter().map(|it| it.volume.producer_state_use().1);
+        (limits.max().unwrap_or(0) / PRODUCER_STATE_BYTES / 4).max(REFUSED_BATCHES_PER_SHARD)
     }
 
     /// See [`RefusedBatches::forget`].

@@ -426,7 +426,12 @@ impl<E: Env> Shard<E> {
         replicator.vitals.set_blocked_leader(lag_ms >= CUT_OFF_LAG_MS);
         let timeout_ms = cluster.link_timeout_ms;
         replicator.upstreams.borrow_mut().retain(|_, it| it.tick(elapsed_ms, timeout_ms));
-        replicator.downstreams.borrow().clone().iter().for_each(|it| it.tick(elapsed_ms, timeout_ms));
+        replicator
+            .downstreams
+            .borrow()
+            .clone()
+            .iter()
+            .for_each(|it| it.tick(elapsed_ms, timeout_ms));
         self.tell_controller(&partitions, elapsed_ms, requests);
     }
 

@@ -11,7 +11,7 @@ pub(crate) mod clock_guard;
 pub(crate) mod flush_queue;
 pub(crate) mod journal;
 pub(crate) mod log_queue;
-pub(crate) mod producer_count;
+pub(crate) mod producer_budget;
 pub(crate) mod read_ahead;
 pub(crate) mod read_jobs;
 pub(crate) mod reclaim;
@@ -47,7 +47,7 @@ use clock_guard::{ClockGuard, ClockJump};
 use flush_queue::FlushQueue;
 use journal::{Journal, JournalOptions};
 use log_queue::LogQueue;
-use producer_count::ProducerCount;
+use producer_budget::ProducerBudget;
 use read_ahead::ReadAhead;
 use reclaim::Reclaim;
 use record_cache::{LogKey, ReadCounts, RecordCache};
@@ -104,7 +104,7 @@ struct Shortages {
 /// The limits that hold for all logs together.
 #[derive(Default)]
 struct Limits {
-    producer_count: ProducerCount,
+    producer_budget: ProducerBudget,
     rates: RefCell<NodeRates>,
 }
 
@@ -312,9 +312,19 @@ impl<E: Env> Volume<E> {
         &self.inner.queues.reindex
     }
 
-    /// The bound on producers remembered.
-    pub(in crate::log) fn producer_count(&self) -> &ProducerCount {
-        &self.inner.limits.producer_count
+    /// Sets the memory for the state of idempotent producers.
+    pub fn set_producer_state_limit(&self, bytes: usize) {
+        self.producer_budget().set_limit(bytes);
+    }
+
+    /// The bytes that the state of idempotent producers takes, and their limit.
+    #[must_use]
+    pub fn producer_state_use(&self) -> (usize, usize) {
+        (self.producer_budget().used_bytes(), self.producer_budget().limit_bytes())
+    }
+
+    pub(in crate::log) fn producer_budget(&self) -> &ProducerBudget {
+        &self.inner.limits.producer_budget
     }
 
     /// How many logs of the volume refuse appends for lack of space or descriptors.
