@@ -88,18 +88,27 @@ pub(crate) struct ExpiryFloor {
     pub(crate) defaults: ExpiryDefaults,
     /// The time that is added to each period, because the clock may be that far ahead.
     pub(crate) margin_ms: i64,
+    /// For each setting, whether some broker would keep more than this node does.
+    pub(crate) disputed: [bool; Expiry::ALL.len()],
+    /// Whether some node's clock may be behind the one that this node uses.
+    pub(crate) is_clock_disputed: bool,
 }
 
 impl ExpiryFloor {
     /// The floor of a member that has not compared itself with another node yet.
-    pub(crate) const UNKNOWN: Self =
-        Self { defaults: [NEVER; Expiry::ALL.len()], margin_ms: NEVER };
+    pub(crate) const UNKNOWN: Self = Self {
+        defaults: [NEVER; Expiry::ALL.len()],
+        margin_ms: NEVER,
+        disputed: [true; Expiry::ALL.len()],
+        is_clock_disputed: true,
+    };
 
     /// The floor for a topic. Its own settings are the same on all nodes, so they need none.
     pub(crate) fn for_topic(mut self, overrides: &Overrides) -> Self {
         for (setting, value) in Expiry::ALL.into_iter().zip(&mut self.defaults) {
             if setting.topic_name().is_some_and(|name| overrides.contains_key(name)) {
                 *value = 0;
+                self.disputed[setting as usize] = false;
             }
         }
         self
@@ -108,6 +117,11 @@ impl ExpiryFloor {
     /// Whether anything at all may expire under this setting.
     pub(crate) fn allows(&self, setting: Expiry) -> bool {
         self.raise(setting, 0) != NEVER
+    }
+
+    /// Whether every broker would delete what this node deletes under this setting of retention.
+    pub(crate) fn is_unanimous(&self, setting: Expiry) -> bool {
+        !self.disputed[Expiry::Deletion as usize] && !self.disputed[setting as usize]
     }
 
     /// Raises this node's own value of a setting to what most brokers agree with.

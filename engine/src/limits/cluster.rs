@@ -210,6 +210,10 @@ pub const REPLICATION_READ_BYTES: usize = 512 << 10;
 /// Partitions that a shard truncates or recreates at a time.
 pub const REPAIRS_AT_ONCE: usize = 16;
 
+/// Up to this `retention.ms`, followers adopt their leader's retention even if a clock differs. A
+/// follower with the right clock would delete the records before an operator could save them.
+pub(crate) const BRIEF_RETENTION_MS: i64 = 600_000;
+
 /// How many more early checks of retention follow after a member's disk has been full.
 pub(crate) const RETENTION_CHECKS_AFTER_FULL: u32 = 120;
 

@@ -227,7 +227,7 @@ impl<E: Env> Log<E> {
     /// The failure of the log. After an error that [`Error::is_resource_exhaustion`], the earlier
     /// segments are removed and the next call continues with the rest.
     pub async fn apply_retention(&self, now_ms: i64) -> Result<usize> {
-        retention::apply_retention(&self.shared, now_ms, None).await
+        retention::apply_retention(&self.shared, now_ms, None, retention::Binding::default()).await
     }
 
     /// Completes once no seal is being written, as that of a segment which retention has ended.

@@ -56,7 +56,7 @@ pub use format::{
 pub use handle::Log;
 pub(crate) use maintenance::delete::{corrupt_name, deleted_name, stray_name};
 pub use maintenance::delete::{delete_directory, is_deleted_name, remove_later};
-pub(crate) use maintenance::retention::LocalRetention;
+pub(crate) use maintenance::retention::{Binding, LocalRetention};
 pub use pacing::journal_demand::JournalDemand;
 pub(crate) use producers::aborted::Aborted;
 pub use producers::{ActiveProducer, aborted::AbortedIndex};

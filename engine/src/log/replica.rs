@@ -11,6 +11,7 @@ use crate::{
         handle::Log,
         maintenance::{
             delete,
+            retention::{self, Binding},
             truncate::{self, Tail},
         },
         producers::SequenceCheck,
@@ -103,7 +104,16 @@ impl<E: Env> Log<E> {
         delete::stop_all_tasks(&self.shared).await;
     }
 
-    /// The start that the log would have without its own retention.
+    /// As [`Log::apply_retention`]. The `binding` removals also raise the requested start.
+    pub(crate) async fn apply_binding_retention(
+        &self,
+        now_ms: i64,
+        binding: Binding,
+    ) -> Result<usize> {
+        retention::apply_retention(&self.shared, now_ms, None, binding).await
+    }
+
+    /// The offset below which all replicas are to delete their records.
     pub(crate) fn requested_start(&self) -> Offset {
         self.shared.state.borrow().tasks.retention.requested_start()
     }

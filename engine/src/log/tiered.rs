@@ -10,7 +10,7 @@ use crate::{
     log::{
         format::snapshot,
         handle::Log,
-        maintenance::retention::{self, LocalRetention},
+        maintenance::retention::{self, Binding, LocalRetention},
         producers::Producers,
         read::{Read, timestamps},
         state::Shared,
@@ -66,7 +66,7 @@ impl<E: Env> Log<E> {
         now_ms: i64,
         local: LocalRetention,
     ) -> Result<usize> {
-        retention::apply_retention(&self.shared, now_ms, Some(local)).await
+        retention::apply_retention(&self.shared, now_ms, Some(local), Binding::default()).await
     }
 
     /// The jump that [`Log::guarded_wall_ms`] has left out.

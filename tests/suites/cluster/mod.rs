@@ -13,3 +13,4 @@ pub(crate) mod cluster_shapes;
 pub(crate) mod cluster_start;
 mod cluster_verdicts;
 pub(crate) mod controller_listener;
+mod runbooks;

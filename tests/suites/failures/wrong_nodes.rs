@@ -166,6 +166,22 @@ fn the_defaults_of_one_broker_delete_nothing_but_those_of_all_brokers_do() {
 }
 
 #[test]
+fn a_follower_keeps_its_records_if_two_wrong_defaults_outvote_it() {
+    let mut cluster = start_with_records(3, &OFTEN);
+    for id in [3, 2] {
+        cluster.node(id).set("log.retention.minutes", "0");
+        restart(&mut cluster, id);
+        cluster.elect_preferred("orders");
+    }
+    wait_until_empty(&mut cluster, "orders");
+    wait_for_retention(&mut cluster, 1);
+    cluster.reassign("orders", 0, Some(&[1, 2, 3]));
+    cluster.wait_for("orders", "node 1 is preferred", |it| it.replicas == [1, 2, 3]);
+    cluster.elect_preferred("orders");
+    assert_eq!(cluster.values("orders"), ["one", "two"]);
+}
+
+#[test]
 fn a_broker_that_starts_first_waits_for_a_second_opinion() {
     let mut cluster = configure(2, 1, &OFTEN);
     cluster.start_all();

@@ -65,10 +65,34 @@ impl Agreement {
             true => values[it as usize],
             false => self.common_defaults.map_or(NEVER, |common| common[it as usize]),
         });
-        if image.is_some() && options.registration.is_some() {
-            let floor = ExpiryFloor { defaults, margin_ms: self.choice.margin_ms };
+        if let Some(image) = image.as_ref().filter(|_| options.registration.is_some()) {
+            let margin_ms = self.choice.margin_ms;
+            let mut floor = ExpiryFloor { defaults, margin_ms, ..ExpiryFloor::default() };
+            self.note_disputes(&mut floor, image, &heard);
             node.health().set_expiry_floor(floor);
             self.warn(self.reason_to_keep(&floor, values));
+        }
+    }
+
+    /// Notes where a minority would keep more. A broker that is down counts with its last reading,
+    /// and one that runs but has not been heard disputes everything.
+    fn note_disputes(&self, floor: &mut ExpiryFloor, image: &Image, heard: &[(i32, Reading)]) {
+        let (readings, config) = (self.node.peers().readings(), image.config());
+        let own = readings.own_clock();
+        let used = self.choice.replacement.map_or(own, |common| common.min(own));
+        let is_behind = |clock: i64| clock < used && !clocks::agree(clock, used);
+        floor.is_clock_disputed =
+            heard.iter().any(|(_, it)| it.earliest_clock.is_some_and(is_behind));
+        for node in brokers(image).filter(|node| *node != image.node_id()) {
+            let is_expected = self.node.options().config.cluster.is_controller
+                && image.broker(node).is_some_and(|it| !it.is_fenced);
+            let reading = readings.last_of(node.0).or(is_expected.then(Reading::default));
+            let Some(Reading { clock, defaults, .. }) = reading else { continue };
+            floor.is_clock_disputed |= clock.is_none_or(is_behind);
+            for setting in Expiry::ALL.into_iter().filter(|it| !it.is_cluster_wide(config)) {
+                let (at, kept) = (setting as usize, floor.raise(setting, setting.value_in(config)));
+                floor.disputed[at] |= defaults.is_none_or(|theirs| theirs[at] > kept);
+            }
         }
     }
 

@@ -37,12 +37,20 @@ pub(crate) struct LocalRetention {
     pub(crate) below: Offset,
 }
 
+/// Which removals of a leader hold for all replicas, as if DeleteRecords had asked for them.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Binding {
+    pub(crate) by_age: bool,
+    pub(crate) by_size: bool,
+}
+
 /// One check of retention.
 #[derive(Clone, Copy)]
 struct Check {
     now_ms: i64,
     jump: ClockJump,
     local: Option<LocalRetention>,
+    binding: Binding,
 }
 
 impl Check {
@@ -94,8 +102,9 @@ pub(crate) async fn apply_retention<E: Env>(
     shared: &Rc<Shared<E>>,
     now_ms: i64,
     local: Option<LocalRetention>,
+    binding: Binding,
 ) -> Result<usize> {
-    let check = Check { now_ms, jump: shared.volume.clock_jump(), local };
+    let check = Check { now_ms, jump: shared.volume.clock_jump(), local, binding };
     shared.volume.health().failure().map_or(Ok(()), Err)?;
     displaced::check(shared).await;
     producer_expiry::expire(shared, now_ms).await;
@@ -278,14 +287,15 @@ fn next_to_remove<E: Env>(shared: &Shared<E>, check: Check) -> Option<Offset> {
     if !oldest.is_sealed() || !visible || !(is_spare || deleted) {
         return None;
     }
+    let is_binding = (check.binding.by_age && too_old) || (check.binding.by_size && too_much());
     let base = oldest.base;
     let oldest = state.segments.pop_front()?;
     let start = state.segments.front().map_or(state.offsets.log_end(), |segment| segment.base);
     assert!(start >= base, "the log starts at or behind what was removed");
     let start = start.max(state.offsets.log_start());
     state.offsets.set_log_start(start);
-    if check.local.is_some() {
-        // Only the leader of a tiered topic applies retention, and does so for all replicas.
+    // Only the leader of a tiered topic applies retention, so it always does so for all replicas.
+    if is_binding || check.local.is_some() {
         state.tasks.retention.request_start(start);
     }
     shared.volume.read_ahead().forget_before(shared, start);

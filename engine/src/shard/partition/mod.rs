@@ -391,6 +391,7 @@ impl<E: Env> Partition<E> {
         assert!(readable >= self.notified.get(), "the high watermark never goes back");
         let has_records = self.notified.replace(readable) != readable || is_failed;
         let bounds = (offsets.last_stable_offset(), offsets.log_start());
+        let has_new_start = self.notified_bounds.get().1 != bounds.1;
         if self.notified_bounds.replace(bounds) != bounds || has_records {
             self.wake_readers();
         }
@@ -399,7 +400,7 @@ impl<E: Env> Partition<E> {
         if let Some(subscription) = self.subscription() {
             subscription.wake();
         }
-        if has_records && self.has_follower_fetching {
+        if has_new_start || (has_records && self.has_follower_fetching) {
             self.wake_feeds();
         }
         self.table.stalls().note_advance(self.directory());

@@ -3,7 +3,8 @@
 use crate::{
     config::{Expiry, ExpiryFloor, NEVER, TopicConfig},
     io::Env,
-    log::{Log, Settings},
+    limits::BRIEF_RETENTION_MS,
+    log::{Binding, Log, Settings},
     meta::Topic,
     shard::context::Context,
     types::{MirrorState, TopicId},
@@ -23,6 +24,18 @@ pub(in crate::shard) fn refresh<E: Env>(context: &Context<E>, topic: TopicId, lo
     let image = context.image().clone();
     if let Some(topic) = image.topic_by_id(topic).filter(|_| image.is_replicated()) {
         let _reported_when_the_topic_changed = log.set_settings(in_force(context, topic));
+    }
+}
+
+/// The removals by retention that no broker disputes, and that a leader's followers adopt.
+pub(super) fn binding<E: Env>(context: &Context<E>, topic: TopicId) -> Binding {
+    let image = context.image().clone();
+    let Some(topic) = image.topic_by_id(topic) else { return Binding::default() };
+    let floor = context.expiry_floor().for_topic(&topic.overrides);
+    let is_brief = in_force(context, topic).retention_ms <= BRIEF_RETENTION_MS;
+    Binding {
+        by_age: floor.is_unanimous(Expiry::RetentionMs) && (is_brief || !floor.is_clock_disputed),
+        by_size: floor.is_unanimous(Expiry::RetentionBytes),
     }
 }
 

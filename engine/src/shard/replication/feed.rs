@@ -169,8 +169,8 @@ impl<E: Env> Feed<E> {
         None
     }
 
-    /// The offset below which the follower is to delete. The leader's retention does not count,
-    /// because each follower applies its own. A tiered follower has none.
+    /// The offset below which the follower is to delete. Retention that some broker disputes does
+    /// not count, because each follower also applies its own. A tiered follower has none.
     fn start_to_adopt(&self, partition: &Partition<E>) -> Offset {
         let log = partition.log();
         if partition.tier().remote_records().is_some() || is_planted(AnyBug::ExpireByOwnView) {

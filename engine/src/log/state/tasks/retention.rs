@@ -12,8 +12,8 @@ pub(crate) struct Retention {
 }
 
 impl Retention {
-    /// The start that the log would have without its own retention. DeleteRecords and the leader's
-    /// log start raise it, and the records before it must not come back.
+    /// The offset below which all replicas are to delete their records. DeleteRecords and a
+    /// leader's undisputed retention raise it, and the records before it must not come back.
     pub(crate) fn requested_start(&self) -> Offset {
         self.requested_start
     }
