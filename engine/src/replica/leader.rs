@@ -281,6 +281,16 @@ impl Leader {
         self.proposal.as_ref()
     }
 
+    /// Whether another tick would change nothing, as long as the leader's log ends at `ack_end`.
+    pub(crate) fn is_at_rest(&self, ack_end: Offset) -> bool {
+        let rests = |it: &Follower| match (it.is_in_isr, it.subscribed) {
+            (true, Some(_)) => it.lag_ms == 0 && it.target == ack_end && it.ack_end == ack_end,
+            (false, None) => it.lag_ms > 0 && it.copy_pause_ms.is_none(),
+            _ => false,
+        };
+        self.proposal.is_none() && self.stalled == (ack_end, 0) && self.followers.iter().all(rests)
+    }
+
     fn propose(&self, committed: Offset, ack_end: Offset, limits: LagLimits) -> Option<Proposal> {
         let needed = committed.max(self.epoch_start);
         // Below the minimum ISR the high watermark stands still, so a stalled follower reaches it.
@@ -346,6 +356,24 @@ mod tests {
             ..assignment(1, false, 1)
         });
         assert!(!slow.is_being_copied() && !fenced.is_being_copied());
+    }
+
+    #[test]
+    fn a_leader_rests_only_if_no_timer_of_a_follower_runs() {
+        let rests = |leader: &mut Leader| {
+            leader.tick(100, Offset(5), Offset(10), LIMITS);
+            leader.is_at_rest(Offset(10))
+        };
+        let mut leader = leader(&assignment(0, true, 2));
+        assert!(!rests(&mut leader), "follower 3 lags");
+        leader.acknowledged(THREE, Offset(10), Offset(0));
+        assert!(rests(&mut leader));
+        leader.unsubscribed(THREE);
+        assert!(!rests(&mut leader), "follower 3 must leave the ISR");
+        leader.assign(&assignment(1, false, 2));
+        assert!(rests(&mut leader));
+        leader.subscribed(THREE, 33);
+        assert!(!rests(&mut leader), "follower 3 may join");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, rc::Rc, time::Duration};
 use crate::{
     config::BrokerConfig,
     io::{Env, race},
-    limits::{CLEAN_BACKOFF_MIN_MS, CLEAN_BACKOFF_PIECE},
+    limits::{CLEAN_BACKOFF_MIN_MS, CLEAN_BACKOFF_PIECE, LOGS_SAMPLED_AT_A_TIME},
     log::{CleanerLimits, DirtyRatio},
     replica::Leader,
     shard::{
@@ -58,7 +58,7 @@ impl<E: Env> Shard<E> {
         reported: &mut BTreeSet<TopicPartition>,
     ) -> bool {
         let mut further = false;
-        let dirty = self.dirty();
+        let dirty = self.dirty().await;
         self.inner.context.count_activity(|it| it.compactions_due = dirty.len() as u64);
         for (partition, _) in dirty {
             if self.is_stopping() {
@@ -100,15 +100,21 @@ impl<E: Env> Shard<E> {
         further
     }
 
-    /// The partitions that are due, the most urgent first.
-    fn dirty(&self) -> Vec<(Rc<Partition<E>>, DirtyRatio)> {
-        let partitions = self.inner.partitions.all();
-        let with_dirt = |partition: Rc<Partition<E>>| {
+    /// The partitions that are due, the most urgent first. Other tasks run in between.
+    async fn dirty(&self) -> Vec<(Rc<Partition<E>>, DirtyRatio)> {
+        let with_dirt = |id: &TopicPartition| {
+            let partition = self.find(*id)?;
             settings::refresh(&self.inner.context, partition.id.topic, &partition.log());
             let dirt = partition.log().dirty_ratio(partition.log().guarded_wall_ms())?;
             Some((partition, dirt))
         };
-        let mut dirty: Vec<_> = partitions.into_iter().filter_map(with_dirt).collect();
+        let mut dirty = Vec::new();
+        for (turn, ids) in self.inner.partitions.ids().chunks(LOGS_SAMPLED_AT_A_TIME).enumerate() {
+            if turn > 0 {
+                self.env().yield_now().await;
+            }
+            dirty.extend(ids.iter().filter_map(with_dirt));
+        }
         dirty.lean_sort_by(|(left, one), (right, other)| {
             let urgency = other.overdue.cmp(&one.overdue);
             let filth = urgency.then(other.ratio.total_cmp(&one.ratio));

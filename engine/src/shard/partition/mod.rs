@@ -5,6 +5,7 @@
 //! None is acknowledged after the log has failed. If the log runs out of disk space, the
 //! batches that it has not written fail, and the others still become durable.
 
+mod active;
 mod append_pause;
 pub(super) mod deletion;
 pub(super) mod events;
@@ -75,6 +76,8 @@ pub(in crate::shard) struct Partition<E: Env> {
     pub(in crate::shard) append_pause: AppendPause,
     epoch: Cell<LeaderEpoch>,
     role: RefCell<Role>,
+    /// Whether the next replication tick checks it.
+    is_active: Cell<bool>,
     /// While it copies a compacted log: the leader's incarnation and its compacted end.
     copy: Cell<Option<(u64, Offset)>>,
     /// Batches that wait for this replica's `ack_end`.
@@ -119,6 +122,7 @@ impl<E: Env> Partition<E> {
             append_pause: AppendPause::default(),
             epoch: Cell::new(epoch),
             role: RefCell::new(role),
+            is_active: Cell::new(false),
             copy: Cell::new(None),
             unanswered: RefCell::default(),
             uncommitted: RefCell::default(),
@@ -383,6 +387,7 @@ impl<E: Env> Partition<E> {
     }
 
     fn advanced(&self, offsets: &LogOffsets) {
+        self.mark_active();
         if let Some((end, error)) = self.log().failure_behind() {
             self.fail_behind(end, error.kind().into());
         }

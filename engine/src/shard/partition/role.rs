@@ -44,6 +44,9 @@ pub(in crate::shard) trait Inflow {
 
     /// Whether the leader has found this log to match its own, and is sending what follows.
     fn is_copying(&self) -> bool;
+
+    /// Whether it holds batches that the log could not take yet.
+    fn is_stalled(&self) -> bool;
 }
 
 pub(in crate::shard) enum Role {
@@ -158,6 +161,7 @@ impl<E: Env> Partition<E> {
         &self,
         change: impl FnOnce(&mut Leader, &mut Vec<Rc<dyn Outflow>>) -> T,
     ) -> Option<T> {
+        self.mark_active();
         let (result, limit, has_min_isr) = match &mut *self.role.borrow_mut() {
             Role::Leader(leader, feeds) => {
                 (change(leader, feeds), leader.commit_limit(), leader.has_min_isr())

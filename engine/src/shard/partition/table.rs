@@ -7,6 +7,7 @@ use std::{
 
 use super::{
     Partition,
+    active::ActiveReplicas,
     refused::{Moment, Place, RefusedBatches},
     remote::{
         Replica,
@@ -32,6 +33,7 @@ pub(in crate::shard) struct Table<E: Env> {
     is_closed: Cell<bool>,
     /// The logs that a repair or a move is closing, so that shutdown does not close them.
     logs_in_change: Cell<usize>,
+    active: ActiveReplicas,
     watches: Watches,
     stalls: Stalls,
     deleted_topics: DeletedTopics,
@@ -52,6 +54,7 @@ impl<E: Env> Table<E> {
                 open,
                 is_closed,
                 logs_in_change,
+                active: ActiveReplicas::default(),
                 watches,
                 stalls,
                 deleted_topics,
@@ -63,6 +66,10 @@ impl<E: Env> Table<E> {
 
     pub(super) fn context(&self) -> &Rc<Context<E>> {
         &self.context
+    }
+
+    pub(in crate::shard) fn active(&self) -> &ActiveReplicas {
+        &self.active
     }
 
     pub(in crate::shard) fn watches(&self) -> &Watches {

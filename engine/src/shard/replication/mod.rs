@@ -356,7 +356,7 @@ impl<E: Env> Shard<E> {
         });
     }
 
-    /// Checks replicas and links at every heartbeat interval, for as long as the shard lives.
+    /// Checks the links and the active replicas at every heartbeat interval.
     pub(super) async fn run_replication(self) {
         let mut before_ns = self.env().monotonic_ns();
         loop {
@@ -367,6 +367,10 @@ impl<E: Env> Shard<E> {
             before_ns = now_ns;
             if let Some(floor) = self.replicator().vitals.expiry_floor() {
                 self.inner.context.set_expiry_floor(floor);
+            }
+            // These states concern every replica, and other threads can begin them.
+            if self.is_sick() || self.log_directories().iter().any(|it| it.volume.health().is_failed()) {
+                self.inner.partitions.all().iter().for_each(|it| it.mark_active());
             }
             self.tick(elapsed_ms);
             self.env().sleep(HEARTBEAT_INTERVAL).await;
@@ -381,15 +385,17 @@ impl<E: Env> Shard<E> {
         let blocking_ms = cluster.blocking_max_ms.max(replicator.vitals.grace_ms());
         let limits =
             LagLimits { blocking_ms, any_ms: cluster.lag_max_ms, copy_pause_ms: COPY_PAUSE_MAX_MS };
-        let (partitions, mut lag_ms) = (self.inner.partitions.all(), 0);
+        let (partitions, mut lag_ms) = (self.inner.partitions.active().take(&self.inner.partitions), 0);
         replicator.vitals.tick();
         for partition in &partitions {
             replicator.faults.check_log(partition);
             if partition.leads() && self.is_sick() {
                 partition.resign();
             }
-            if !partition.leads() && partition.subscription().is_none() {
-                self.update_role(partition, &image);
+            match partition.subscription() {
+                None if !partition.leads() => self.update_role(partition, &image),
+                Some(subscription) if subscription.is_stalled() => subscription.wake(),
+                _ => {}
             }
             let offsets = partition.log().offsets();
             let proposal = partition.update_leader(|leader, feeds| {
@@ -397,16 +403,10 @@ impl<E: Env> Shard<E> {
                 let proposal = leader.tick(elapsed_ms, committed, ack_end, limits).cloned();
                 lag_ms = leader.longest_lag_ms().max(lag_ms);
                 for feed in feeds.iter() {
-                    feed.throttle(
-                        replicator.rate(partition.id, feed.follower(), leader),
-                        elapsed_ms,
-                    );
+                    let rate = replicator.rate(partition.id, feed.follower(), leader);
+                    feed.throttle(rate, elapsed_ms);
                 }
-                feeds
-                    .iter()
-                    .filter(|feed| feed.has_news(&offsets))
-                    .cloned()
-                    .for_each(Outflow::wake);
+                feeds.iter().filter(|it| it.has_news(&offsets)).cloned().for_each(Outflow::wake);
                 proposal
             });
             let is_full = partition.log().failure().is_some();
@@ -422,6 +422,7 @@ impl<E: Env> Shard<E> {
                 let partition_epoch = proposal.partition_epoch;
                 requests.push(partition.id, PartitionAction::AlterIsr { partition_epoch, isr });
             }
+            partition.end_check();
         }
         replicator.vitals.set_blocked_leader(lag_ms >= CUT_OFF_LAG_MS);
         let timeout_ms = cluster.link_timeout_ms;

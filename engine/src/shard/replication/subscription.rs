@@ -132,10 +132,6 @@ impl<E: Env> Subscription<E> {
         Some(ToLeader::Unsubscribe { session: self.session })
     }
 
-    pub(super) fn is_stalled(&self) -> bool {
-        !self.unappended.borrow().is_empty()
-    }
-
     /// Appends what waits, and returns what the leader is to be told.
     pub(super) fn take_turn(self: &Rc<Self>, shard: &Shard<E>) -> Option<ToLeader> {
         self.is_queued.set(false);
@@ -195,6 +191,7 @@ impl<E: Env> Subscription<E> {
             }
             ToFollower::Records { high_watermark, log_start, .. } => {
                 self.unappended.borrow_mut().push_back(batches);
+                partition.mark_active();
                 self.goal.observe(Offset(high_watermark), shard.env().monotonic_ns());
                 if compare_with_leader(&shard.replicator().faults, &partition, Offset(log_start)) {
                     self.request_turn();
@@ -330,6 +327,10 @@ impl<E: Env> Inflow for Subscription<E> {
 
     fn is_copying(&self) -> bool {
         self.phase.get() == Phase::Copying
+    }
+
+    fn is_stalled(&self) -> bool {
+        !self.unappended.borrow().is_empty()
     }
 
     fn wake(self: Rc<Self>) {

@@ -111,7 +111,6 @@ impl<E: Env> Upstream<E> {
     /// Lets time pass. Returns whether the link is still needed.
     pub(super) fn tick(&self, elapsed_ms: u64, timeout_ms: u64) -> bool {
         let subscriptions = self.subscriptions.borrow();
-        subscriptions.values().filter(|it| it.is_stalled()).for_each(Subscription::request_turn);
         let is_unused = subscriptions.is_empty() && self.calls.borrow().is_empty();
         self.unused_ms.set(if is_unused { self.unused_ms.get() + elapsed_ms } else { 0 });
         self.silent_ms.set(self.silent_ms.get() + elapsed_ms);
