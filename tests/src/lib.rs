@@ -13,6 +13,7 @@ pub mod cluster_records;
 pub mod command;
 pub mod corpus;
 pub mod exchange;
+pub mod fleet;
 pub mod imitated;
 pub mod install;
 pub mod java;

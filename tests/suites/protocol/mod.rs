@@ -13,3 +13,4 @@ mod producer_sequences;
 mod record_validation;
 mod stopped_broker;
 mod virtual_brokers;
+mod many_producers;

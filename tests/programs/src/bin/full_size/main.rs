@@ -2,8 +2,10 @@
 //!
 //! This program starts, watches and kills the brokers. The load and its accounting are in
 //! `tests/clients/full_size`, because a test build of Rust or librdkafka is too slow for them.
+//! Only `counts` has its own producers.
 
 mod clients;
+mod counts;
 mod nodes;
 
 use std::{
@@ -35,6 +37,8 @@ enum Run {
     Cluster,
     /// Three times the peak throughput of one node with 1 GiB
     Overload,
+    /// 10,000 partitions, 20,000 groups and 1,000 producers on three nodes with 4 GiB
+    Counts,
 }
 
 /// Checks brokers at full size and under overload. Needs root, Java, Maven, Python and 20 GB of
@@ -76,6 +80,14 @@ fn main() -> ExitCode {
 
 fn check(run: Run, arguments: &Arguments, say: &dyn Fn(&str)) -> Outcome<()> {
     kernel::raise_descriptor_limit()?;
+    if run == Run::Counts {
+        let mut nodes = Nodes::start(run, 100)?;
+        let percent = usize::try_from(arguments.percent)?;
+        let outcome = counts::check(&mut nodes, percent, say);
+        say(&nodes.summary());
+        say(&format!("the brokers' logs are in {}", nodes.keep_logs()?.display()));
+        return outcome.and_then(|()| nodes.check_metrics(run));
+    }
     let installation = Installation::prepare()?;
     let mut nodes = Nodes::start(run, arguments.percent)?;
     let mut clients = installation.start(run, arguments, &nodes.bootstrap())?;

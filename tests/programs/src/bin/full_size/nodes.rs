@@ -1,7 +1,8 @@
 //! The brokers, each in a cgroup of its own, and what they use.
 
 use std::{
-    fs,
+    fs, io,
+    net::SocketAddr,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     process::Command,
@@ -93,9 +94,13 @@ pub struct Nodes {
 impl Nodes {
     /// Starts the brokers of `run`, and waits until they are ready.
     pub fn start(run: Run, percent: u64) -> Outcome<Self> {
-        let count = if run == Run::Cluster { 3 } else { 1 };
-        let limit_bytes = if run == Run::Overload { 1 << 30 } else { 2 << 30 };
-        let mut cluster = Cluster::configure(&vec!["127.0.0.1"; count], count, &TIMERS);
+        let (count, limit_bytes, timers) = match run {
+            Run::Single => (1, 2 << 30, &TIMERS[..]),
+            Run::Cluster => (3, 2 << 30, &TIMERS[..]),
+            Run::Overload => (1, 1 << 30, &TIMERS[..]),
+            Run::Counts => (3, 4 << 30, &[][..]),
+        };
+        let mut cluster = Cluster::configure(&vec!["127.0.0.1"; count], count, timers);
         let mut usages = Vec::new();
         for node in cluster.nodes() {
             let cgroup = Cgroup::with_memory_limit(limit_bytes).ok_or("cannot limit memory")?;
@@ -113,6 +118,20 @@ impl Nodes {
 
     pub fn bootstrap(&self) -> String {
         self.cluster.bootstrap()
+    }
+
+    pub fn address(&mut self, id: i32) -> SocketAddr {
+        self.cluster.node(id).address()
+    }
+
+    /// The CPU time of each node's current process.
+    pub fn cpu_us(&mut self) -> io::Result<Vec<u64>> {
+        self.cluster.nodes().iter().map(|node| kernel::cpu_us(node.pid())).collect()
+    }
+
+    /// The long turns of all shards up to the last sample.
+    pub fn long_turns(&self) -> f64 {
+        self.usages.iter().map(|it| it.sum("millrace_shard_long_turn_seconds_count")).sum()
     }
 
     /// Measures all nodes. Fails if one has ended.
@@ -182,6 +201,7 @@ impl Nodes {
         }
         let (connections_min, failures) = match run {
             Run::Overload => (1000.0, "millrace_request_errors_total{api=\"Produce\""),
+            Run::Counts => (0.0, "millrace_compaction_failures_total"),
             _ => (500.0, "millrace_compaction_failures_total"),
         };
         if self.peak_connections < connections_min {
@@ -216,7 +236,7 @@ fn configure(node: &mut Node, run: Run, percent: u64) {
         node.set("min.insync.replicas", "2");
         // Three copies of the segments that compaction has replaced would need too much disk.
         node.set("log.segment.delete.delay.ms", "0");
-    } else {
+    } else if run != Run::Counts {
         for name in ["process.roles", "controller.quorum.voters", "controller.listener.names"] {
             node.unset(name);
         }
