@@ -48,6 +48,9 @@ pub fn facts(admin: &mut Admin, pid: Option<u32>) -> Result<BTreeMap<String, Str
     if let Ok(entries) = admin.describe_configs(&Resource::Broker(broker.node_id), None) {
         facts.extend(product::name(&entries, pid).map(|name| (PRODUCT.to_owned(), name)));
         let is_millrace = product::is_millrace(&entries);
+        if is_millrace && pid.is_some_and(product::is_unoptimized) {
+            facts.insert(product::UNOPTIMIZED.to_owned(), "yes".to_owned());
+        }
         let has_effect = |it: &ConfigEntry| !(is_millrace && is_ignored_by_millrace(&it.name));
         facts.extend(entries.into_iter().filter(has_effect).filter_map(told));
     }

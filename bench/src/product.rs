@@ -9,6 +9,30 @@ use millrace_net::client::admin::ConfigEntry;
 
 use crate::accounting::process::command_line;
 
+/// The fact that a broker has if it is known to be unoptimized.
+pub const UNOPTIMIZED: &str = "unoptimized build";
+
+/// Whether the Millrace process `pid` runs a build of Cargo's `dev` profile. Of another program
+/// than this one, only its folder tells that.
+pub fn is_unoptimized(pid: u32) -> bool {
+    if is_this_program(pid) {
+        return cfg!(debug_assertions);
+    }
+    let program = fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
+    program.parent().is_some_and(|folder| folder.ends_with("debug"))
+}
+
+/// The notice for a result that an unoptimized broker or benchmark has made too slow.
+pub fn unoptimized_notice(is_broker_unoptimized: bool) -> Option<String> {
+    let subject = match (is_broker_unoptimized, cfg!(debug_assertions)) {
+        (true, true) => "the broker and the benchmark are",
+        (true, false) => "the broker is",
+        (false, true) => "the benchmark is",
+        (false, false) => return None,
+    };
+    Some(format!("{subject} not optimized, so these figures are far too slow; build with --release"))
+}
+
 /// Whether the broker with these settings is Millrace.
 pub fn is_millrace(settings: &[ConfigEntry]) -> bool {
     // Kafka lists an unknown name from its properties file too, but without a value.

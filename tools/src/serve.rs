@@ -209,6 +209,12 @@ impl Serve {
             let mut output = Output::new();
             let _reader_may_be_gone = output.line(line).and_then(|()| output.flush());
         }
+        if cfg!(debug_assertions) {
+            millrace_engine::notice!(
+                "millrace: this build is not optimized, and is several times slower; for real use \
+                 and for benchmarks, build with --release"
+            );
+        }
         for line in resources.adjustments() {
             millrace_engine::notice!(info: "millrace: {line}");
         }

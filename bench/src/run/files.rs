@@ -13,7 +13,7 @@ use millrace_net::client::murmur2::murmur2;
 use super::{measurement::Measurement, read_back, summary, verdict};
 use crate::{
     latency::{Distribution, Interval, write_log},
-    report,
+    product, report,
     result::{Recommendation, RunFigures, TargetFigures},
     scenario::Workload,
     topic::TEMPORARY_TOPIC,
@@ -102,6 +102,8 @@ impl Recorded {
                  yourself; deleting failed: {error}"
             ));
         }
+        let is_unoptimized = loads.iter().any(|it| it.broker.contains_key(product::UNOPTIMIZED));
+        notices.extend(product::unoptimized_notice(is_unoptimized));
         notices.retain(|it| !self.result.notices.contains(it));
         self.result.notices.extend(notices);
     }

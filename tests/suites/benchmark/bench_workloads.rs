@@ -136,6 +136,9 @@ fn flags_with_units_need_no_scenario_and_the_report_says_only_what_applies() {
     for wanted in [product, load, "acks=all, not flushed", "record_size_bytes = 1024"] {
         assert!(page.contains(wanted), "{wanted}");
     }
+    let is_unoptimized = millrace_tests::broker::binary().ends_with("debug/millrace");
+    assert_eq!(bench.broker.log().contains("this build is not optimized"), is_unoptimized);
+    assert_eq!(page.contains("the broker and the benchmark are not optimized"), is_unoptimized);
     for idle in ["9223372036854775807", "num.io.threads", "burst_period_ms", "ramp_from", "vary"] {
         let body = page.split_once("<body>").map(|it| it.1);
         assert!(body.is_some_and(|it| !it.contains(idle)), "{idle}");
