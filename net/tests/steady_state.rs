@@ -19,13 +19,7 @@ mod socket;
 #[path = "../../tests/src/speed.rs"]
 mod speed;
 
-use std::{
-    hint::black_box,
-    path::Path,
-    sync::{Mutex, MutexGuard, PoisonError},
-    thread,
-    time::Instant,
-};
+use std::{env, hint::black_box, path::Path, process::Command, thread, time::Instant};
 
 use counters::Taken;
 use limits::{Limits, allocations_per_record, check};
@@ -58,10 +52,25 @@ const NO_ALLOCATION: f64 = 0.005;
 /// Bytes that a cold fetch asks for.
 const COLD_FETCH_BYTES: i32 = 1 << 20;
 
-/// The counters belong to all tests: one at a time.
-fn alone() -> MutexGuard<'static, ()> {
-    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner)
+/// The counters belong to the whole process, so each test starts one in which it runs alone.
+/// Returns `false` in that process.
+fn has_passed_alone() -> bool {
+    const IS_ALONE: &str = "MILLRACE_TEST_IS_ALONE";
+    if env::var_os(IS_ALONE).is_some() {
+        return false;
+    }
+    let mut command = Command::new(env::current_exe().expect("this program"));
+    command.args([
+        "--exact",
+        "--color=never",
+        "--show-output",
+        thread::current().name().expect("this test"),
+    ]);
+    let output = command.env(IS_ALONE, "1").output().expect("it starts");
+    let text = String::from_utf8_lossy(&output.stdout);
+    println!("{text}");
+    assert!(text.contains("ok. 1 passed"), "{}", String::from_utf8_lossy(&output.stderr));
+    true
 }
 
 /// Per shard the payload bytes to be copied of each request: all by the owner, none by another.
@@ -90,7 +99,9 @@ fn produce(connection: &Connection, frame: &[u8], records: i64, count: u64) -> i
 
 #[test]
 fn a_produce_costs_few_allocations_and_one_copy() {
-    let _alone = alone();
+    if has_passed_alone() {
+        return;
+    }
     for layout in LAYOUTS {
         let dir = tempfile::tempdir().expect("a directory");
         let rig = Rig::start(dir.path(), layout.shards);
@@ -116,7 +127,9 @@ fn a_produce_costs_few_allocations_and_one_copy() {
 
 #[test]
 fn the_journal_costs_one_more_copy_and_no_more_allocations() {
-    let _alone = alone();
+    if has_passed_alone() {
+        return;
+    }
     let (dir, layout) = (tempfile::tempdir().expect("a directory"), LAYOUTS[0]);
     let rig = Rig::start_with_journal(dir.path(), layout.shards, 4 << 20);
     let (connection, batch) = (rig.connect(0), frames::batch(16));
@@ -135,7 +148,9 @@ fn the_journal_costs_one_more_copy_and_no_more_allocations() {
 /// Fetches at the tail: the first half of each round waits for the produce that is its other half.
 #[test]
 fn a_waiting_fetch_costs_few_allocations_and_no_copy() {
-    let _alone = alone();
+    if has_passed_alone() {
+        return;
+    }
     for layout in LAYOUTS {
         let dir = tempfile::tempdir().expect("a directory");
         let rig = Rig::start(dir.path(), layout.shards);
@@ -173,7 +188,9 @@ fn fetch_from_memory<F>(what: &str, begin: impl Fn(&Connection, i32, i64, i32) -
 where
     F: Fn(i32, i64) -> Vec<u8>,
 {
-    let _alone = alone();
+    if has_passed_alone() {
+        return;
+    }
     const IN_MEMORY: u64 = 200;
     for layout in LAYOUTS {
         let dir = tempfile::tempdir().expect("a directory");
@@ -227,7 +244,9 @@ fn write_and_stop(dir: &Path, layout: Layout, batches: u64) -> i32 {
 
 #[test]
 fn a_cold_fetch_copies_nothing() {
-    let _alone = alone();
+    if has_passed_alone() {
+        return;
+    }
     // Enough that a new peak of what is read ahead, taken from the heap once and kept in the pool
     // from then on, does not count as a cost of each request.
     const ROUNDS: u64 = 20;
@@ -264,7 +283,9 @@ fn a_cold_fetch_copies_nothing() {
 /// memory of its own, and both are seen.
 #[test]
 fn a_second_copy_is_seen() {
-    let _alone = alone();
+    if has_passed_alone() {
+        return;
+    }
     let layout = LAYOUTS[0];
     let dir = tempfile::tempdir().expect("a directory");
     let rig = Rig::start(dir.path(), layout.shards);
@@ -312,7 +333,9 @@ fn on_a_shard(work: fn()) -> Taken {
 
 #[test]
 fn the_counters_see_planted_work() {
-    let _alone = alone();
+    if has_passed_alone() {
+        return;
+    }
     counters::start();
     let nothing = on_a_shard(|| ());
     assert_eq!(nothing, Taken { allocations: 1, heap_bytes: 4, copied_bytes: 0 });

@@ -188,6 +188,8 @@ fn a_zookeeper_is_taken_for_a_server_and_that_is_said() {
         return eprintln!("NOT RUN: another program listens on port 9092 of every address");
     };
     let host = listener.local_addr().expect("bound").ip();
+    // A listener that stayed silent would keep the command for its request timeout.
+    std::thread::spawn(move || drop(listener.accept()));
     let zookeeper = format!("{host}:2181/kafka");
     let output = run(&["topics", "list", "--zookeeper", &zookeeper, "--timeout-ms", "200"], "");
     let said = String::from_utf8_lossy(&output.stderr);

@@ -213,7 +213,7 @@ fn send_through_breaks(settings: &[(&str, &str)]) -> (Broker, u32) {
     let broker = broker_with_topic(Options { advertised_port: Some(port), ..Options::default() });
     let proxy = Arc::new(Proxy::start(listener, broker.address()).expect("the proxy listens"));
     let bootstrap = format!("127.0.0.1:{port}");
-    let producer = producer(&bootstrap, settings);
+    let producer = producer(&bootstrap, &[settings, &[("retry.backoff.ms", "5")]].concat());
     let cutter = thread::spawn({
         let proxy = Arc::clone(&proxy);
         move || {

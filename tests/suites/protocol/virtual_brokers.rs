@@ -8,6 +8,7 @@ use std::{
 
 use millrace_tests::{
     broker::{Broker, Options, SHARE_CPUS},
+    cluster::eventually,
     kernel::Signal,
     port::free_ports,
     speed::TIMEOUT,
@@ -78,7 +79,10 @@ impl Clients {
                     BaseRecord::to(TOPIC).payload("value").partition(partition);
                 self.producer.send(record).map_err(|(error, _)| error).expect("queued");
             }
-            self.producer.flush(TIMEOUT).expect("acknowledged");
+            // With a longer timeout, each flush would poll for 100 ms.
+            eventually("all is acknowledged", || {
+                self.producer.flush(Duration::from_millis(15)).ok()
+            });
         }
         self.sent += rounds;
         let started = Instant::now();

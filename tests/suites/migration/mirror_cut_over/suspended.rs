@@ -51,43 +51,55 @@ fn set(side: &Side, kind: GroupKind, offset: i64) {
     assert_eq!(failed, Ok([].into()));
 }
 
+fn assert_refused_after_the_cut_over(api: ApiId, kind: GroupKind, is_deletion: bool) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let proxy = listener.local_addr().expect("bound");
+    let target = Broker::start(Options { advertised_port: Some(proxy.port()), ..options() });
+    let (source, trap) = (Broker::start(options()), Arc::<Trap>::default());
+    let (upstream, shared) = (target.address(), trap.clone());
+    thread::spawn(move || {
+        for client in listener.incoming().map_while(Result::ok) {
+            let trap = shared.clone();
+            thread::spawn(move || relay(client, upstream, &trap));
+        }
+    });
+    let sides = Sides::between(source.bootstrap(), proxy.to_string());
+    set(&sides.old, kind, 1);
+    sides.done("run --exit-at-end");
+    match is_deletion {
+        true => sides.old.admin().delete_group(GROUP).expect("an empty group"),
+        false => set(&sides.old, kind, 2),
+    }
+    let (sender, taken) = mpsc::sync_channel(1);
+    trap.lock().expect("no panic").replace((api, sender));
+    let mut run = sides.spawn("run");
+    let request = taken.recv_timeout(TIMEOUT).expect("the mirror follows the source");
+    run.kill();
+    sides.done("cut-over --yes");
+    set(&sides.new, kind, 3);
+
+    let mut late = TcpStream::connect(upstream).expect("it listens");
+    late.write_all(&framed(&request)).and_then(|()| read_frame(&mut late)).expect("a response");
+    let progress = sides.new.admin().group_progress(GROUP, kind).expect("a coordinator");
+    assert_eq!(Vec::from_iter(progress.offsets().values().map(|it| it.offset)), [3], "{api:?}");
+}
+
 #[test]
 fn a_change_of_offsets_that_arrives_after_the_cut_over_is_refused() {
-    for (api, kind, is_deletion) in [
-        (ApiId::OffsetCommit, GroupKind::Consumer, false),
-        (ApiId::OffsetDelete, GroupKind::Consumer, true),
-        (ApiId::AlterShareGroupOffsets, GroupKind::Share, false),
-        (ApiId::DeleteShareGroupOffsets, GroupKind::Share, true),
-    ] {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let proxy = listener.local_addr().expect("bound");
-        let target = Broker::start(Options { advertised_port: Some(proxy.port()), ..options() });
-        let (source, trap) = (Broker::start(options()), Arc::<Trap>::default());
-        let (upstream, shared) = (target.address(), trap.clone());
-        thread::spawn(move || {
-            for client in listener.incoming().map_while(Result::ok) {
-                let trap = shared.clone();
-                thread::spawn(move || relay(client, upstream, &trap));
-            }
-        });
-        let sides = Sides::between(source.bootstrap(), proxy.to_string());
-        set(&sides.old, kind, 1);
-        sides.done("run --exit-at-end");
-        match is_deletion {
-            true => sides.old.admin().delete_group(GROUP).expect("an empty group"),
-            false => set(&sides.old, kind, 2),
-        }
-        let (sender, taken) = mpsc::sync_channel(1);
-        trap.lock().expect("no panic").replace((api, sender));
-        let mut run = sides.spawn("run");
-        let request = taken.recv_timeout(TIMEOUT).expect("the mirror follows the source");
-        run.kill();
-        sides.done("cut-over --yes");
-        set(&sides.new, kind, 3);
+    assert_refused_after_the_cut_over(ApiId::OffsetCommit, GroupKind::Consumer, false);
+}
 
-        let mut late = TcpStream::connect(upstream).expect("it listens");
-        late.write_all(&framed(&request)).and_then(|()| read_frame(&mut late)).expect("a response");
-        let progress = sides.new.admin().group_progress(GROUP, kind).expect("a coordinator");
-        assert_eq!(Vec::from_iter(progress.offsets().values().map(|it| it.offset)), [3], "{api:?}");
-    }
+#[test]
+fn a_deletion_of_offsets_that_arrives_after_the_cut_over_is_refused() {
+    assert_refused_after_the_cut_over(ApiId::OffsetDelete, GroupKind::Consumer, true);
+}
+
+#[test]
+fn a_change_of_share_offsets_that_arrives_after_the_cut_over_is_refused() {
+    assert_refused_after_the_cut_over(ApiId::AlterShareGroupOffsets, GroupKind::Share, false);
+}
+
+#[test]
+fn a_deletion_of_share_offsets_that_arrives_after_the_cut_over_is_refused() {
+    assert_refused_after_the_cut_over(ApiId::DeleteShareGroupOffsets, GroupKind::Share, true);
 }

@@ -122,7 +122,7 @@ fn a_restore_refuses_brokers_that_use_another_bucket_than_the_one_it_has_surveye
         complaint(&restore(&copy.settings(), &wrong.bootstrap(), &[])).contains("--same-bucket")
     );
     let right = start(&copy.settings(), &[]);
-    json(&restore(&copy.settings(), &right.bootstrap(), &[]));
+    json(&restore(&copy.settings(), &right.bootstrap(), &["--take-over"]));
     assert_has(&right, 0..13);
     assert!(fs::read(&manifest).expect("it is there") == before);
 }

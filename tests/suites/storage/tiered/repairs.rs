@@ -144,7 +144,8 @@ fn a_restore_finds_a_missing_or_corrupt_part_of_a_compacted_topic_before_it_begi
     fs::remove_file(&part).expect("our own file");
     assert!(complaint(&tier(&bucket.settings(), &["restore", "--dry-run"])).contains("is missing"));
     let new = start(&bucket.settings(), &[]);
-    let report = json(&restore(&bucket.settings(), &new.bootstrap(), &["--fall-back"]));
+    let report =
+        json(&restore(&bucket.settings(), &new.bootstrap(), &["--fall-back", "--take-over"]));
     assert_eq!(report["topics"][0]["lost_offsets_at_least"], 4);
     assert_has(&new, 0..8);
 }

@@ -183,7 +183,7 @@ fn a_restore_ends_open_transactions_and_can_leave_a_corrupt_topic_out() {
 
     let new = start(&store, &[]);
     assert!(complaint(&restore(&store, &new.bootstrap(), &[])).contains("--exclude broken"));
-    let report = json(&restore(&store, &new.bootstrap(), &["--exclude", "broken"]));
+    let report = json(&restore(&store, &new.bootstrap(), &["--exclude", "broken", "--take-over"]));
     assert_eq!(report["topics"][0]["lost_offsets_at_least"], 4, "two records and two markers");
     assert_reads(&new.bootstrap(), Isolation::Committed, &[record(1), record(3)]);
     assert_eq!(
