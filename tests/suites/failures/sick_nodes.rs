@@ -364,12 +364,6 @@ fn empty_a_full_cluster(must_restart: bool, arguments: &[&str]) {
     rig.cluster.append("kept", &[("", "before")]);
     rig.cluster.create_topic("big", &[&[1, 2, 3]], &[]);
     fill_by_producing(&mut rig, "big");
-    // By chance the leader may resign just before its followers are full. Its successor cannot
-    // commit the end of the only segment, which DeleteRecords then cannot free (known-issues.md).
-    if arguments == DELETE_RECORDS && rig.cluster.node(1).log().contains("handing big-0 over") {
-        drop(rig);
-        return empty_a_full_cluster(must_restart, arguments);
-    }
     if must_restart {
         rig.cluster.nodes().iter_mut().for_each(Node::kill);
         rig.cluster.start_all();

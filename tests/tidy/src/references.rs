@@ -2,7 +2,7 @@
 
 use super::{Finding, Source, Tree};
 
-/// What stands between the file and the name of a test, as in `tests/suites/commands/tools.rs::a_test`.
+/// What stands between the file and the name of a test, as in `net/tests/metrics.rs::a_test`.
 const MARK: &str = ".rs::";
 
 /// Each test that a document names in backticks and that is not there.

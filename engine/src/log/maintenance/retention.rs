@@ -145,9 +145,9 @@ fn note_overdue<E: Env>(state: &mut State<E>, check: Check) {
     state.tasks.retention.set_overdue(is_overdue || is_emptied);
 }
 
-/// Whether the segment has committed records, and all of them are below the log start.
+/// Whether the segment has committed records, and all that the leader can delete are deleted.
 fn is_emptied<F>(segment: &Segment<F>, offsets: &LogOffsets) -> bool {
-    segment.base < offsets.log_start() && offsets.log_start() == offsets.high_watermark()
+    segment.base < offsets.log_start() && offsets.starts_at_commit()
 }
 
 /// The right to remove segments. Two checks at once could rename them out of order, and a power

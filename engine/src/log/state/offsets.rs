@@ -130,6 +130,12 @@ impl LogOffsets {
         self.hold_high_watermark(self.stored_high_watermark);
     }
 
+    /// Whether the log starts at its high watermark, or at its leader's. That of a new leader can
+    /// be lower, until its followers have reported.
+    pub(in crate::log) fn starts_at_commit(&self) -> bool {
+        self.log_start == self.high_watermark || Some(self.log_start) == self.commit_limit
+    }
+
     /// The end of what is both committed and durable, if the log has other replicas.
     pub(in crate::log) fn durable_commit(&self) -> Option<Offset> {
         self.commit_limit.map(|_| self.high_watermark.min(self.durable_end))

@@ -57,6 +57,29 @@ fn a_full_disk_heals_by_retention_and_by_nothing_else() {
     world.append(&log, &[b"goes on"]);
 }
 
+#[test]
+fn a_full_follower_uses_its_headroom_once_its_leader_has_deleted_all_that_it_can() {
+    // A new leader's high watermark can be behind. In the last case it has kept a record.
+    for (leader_lag, kept, resumes) in [(0, 0, true), (1, 0, true), (9, 0, true), (1, 1, false)] {
+        let world = World::fresh();
+        world.volume.keep_headroom();
+        world.sim.disk().set_room(8 << 20);
+        let (log, _) = world.open(&Settings::default());
+        while log.failure().is_none() {
+            world.send(&log, &[&vec![1; 100_000]], &BatchOptions::default()).expect("taken");
+            world.sim.settle();
+        }
+        let committed = log.offsets().high_watermark().plus(-leader_lag);
+        log.set_commit_limit(committed);
+        let deleting = log.clone();
+        let deleted = async move { deleting.delete_records(committed.plus(-kept)).await };
+        world.sim.block_on(deleted).expect("they are committed");
+        apply(&world, &log);
+        world.sim.advance(Duration::from_secs(10));
+        assert_eq!(log.offsets().ack_end() == end(&log), resumes, "{leader_lag}, {kept}");
+    }
+}
+
 /// A log that is larger than it may be.
 fn with_too_much(world: &World) -> Log<FakeEnv> {
     let settings = Settings { retention_bytes: 3_000, file_delete_delay_ms: 1, ..small_segments() };
