@@ -30,7 +30,9 @@ pub fn unoptimized_notice(is_broker_unoptimized: bool) -> Option<String> {
         (false, true) => "the benchmark is",
         (false, false) => return None,
     };
-    Some(format!("{subject} not optimized, so these figures are far too slow; build with --release"))
+    Some(format!(
+        "{subject} not optimized, so these figures are far too slow; build with --release"
+    ))
 }
 
 /// Whether the broker with these settings is Millrace.

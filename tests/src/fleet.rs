@@ -60,7 +60,12 @@ impl Fleet {
             let (mut round, mut known) = (Round::default(), leaders(self.bootstrap));
             for &(id, first) in producers {
                 let batch = batch((id, sequence), &[("", "value")]);
-                self.deliver(&batch, &self.partitions[first..][..self.width], &mut known, &mut round);
+                self.deliver(
+                    &batch,
+                    &self.partitions[first..][..self.width],
+                    &mut known,
+                    &mut round,
+                );
             }
             round
         };
@@ -123,8 +128,9 @@ impl Fleet {
 fn leaders(broker: SocketAddr) -> Leaders {
     query(broker, 9, &filled!(MetadataRequest { topics: None }), |response| {
         let brokers = response.brokers.iter();
-        let brokers: BTreeMap<_, _> =
-            brokers.map(|it| (it.node_id, format!("{}:{}", it.host, it.port).parse().ok())).collect();
+        let brokers: BTreeMap<_, _> = brokers
+            .map(|it| (it.node_id, format!("{}:{}", it.host, it.port).parse().ok()))
+            .collect();
         let mut leaders = Leaders::new();
         for topic in response.topics.iter().filter(|it| !it.is_internal) {
             let name = topic.name.as_ref().expect("a name").to_string();

@@ -67,7 +67,8 @@ fn a_full_follower_uses_its_headroom_once_its_leader_has_deleted_all_that_it_can
         let (log, _) = world.open(&Settings::default());
         while log.failure().is_none() {
             world.send(&log, &[&vec![1; 100_000]], &BatchOptions::default()).expect("taken");
-            world.sim.settle();
+            // After a failure, the log tries again with less space.
+            world.sim.advance(Duration::from_secs(10));
         }
         let committed = log.offsets().high_watermark().plus(-leader_lag);
         log.set_commit_limit(committed);

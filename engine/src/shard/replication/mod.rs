@@ -369,7 +369,9 @@ impl<E: Env> Shard<E> {
                 self.inner.context.set_expiry_floor(floor);
             }
             // These states concern every replica, and other threads can begin them.
-            if self.is_sick() || self.log_directories().iter().any(|it| it.volume.health().is_failed()) {
+            if self.is_sick()
+                || self.log_directories().iter().any(|it| it.volume.health().is_failed())
+            {
                 self.inner.partitions.all().iter().for_each(|it| it.mark_active());
             }
             self.tick(elapsed_ms);
@@ -385,7 +387,8 @@ impl<E: Env> Shard<E> {
         let blocking_ms = cluster.blocking_max_ms.max(replicator.vitals.grace_ms());
         let limits =
             LagLimits { blocking_ms, any_ms: cluster.lag_max_ms, copy_pause_ms: COPY_PAUSE_MAX_MS };
-        let (partitions, mut lag_ms) = (self.inner.partitions.active().take(&self.inner.partitions), 0);
+        let (partitions, mut lag_ms) =
+            (self.inner.partitions.active().take(&self.inner.partitions), 0);
         replicator.vitals.tick();
         for partition in &partitions {
             replicator.faults.check_log(partition);

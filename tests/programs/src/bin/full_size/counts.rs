@@ -6,14 +6,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::{wire::ErrorCode, client::{
-    admin::{Admin, NewTopic},
-    config::ClientConfig,
-    group::{Committed, Offsets},
-}};
-use millrace_tests::{
-    cluster::eventually, fleet::Fleet, install::Outcome,
+use millrace_net::{
+    client::{
+        admin::{Admin, NewTopic},
+        config::ClientConfig,
+        group::{Committed, Offsets},
+    },
+    wire::ErrorCode,
 };
+use millrace_tests::{cluster::eventually, fleet::Fleet, install::Outcome};
 
 use crate::nodes::Nodes;
 
@@ -29,13 +30,15 @@ const ADMINS: usize = 10;
 const IDLE_TIME: Duration = Duration::from_secs(30);
 
 pub fn check(nodes: &mut Nodes, percent: usize, say: &dyn Fn(&str)) -> Outcome<()> {
-    let (broker, topics, groups) = (nodes.address(1), TOPICS * percent / 100, DEAD_GROUPS * percent / 100);
+    let (broker, topics, groups) =
+        (nodes.address(1), TOPICS * percent / 100, DEAD_GROUPS * percent / 100);
     in_parallel(broker, topics, &create_topic);
     say(&format!("{topics} topics have two partitions and three replicas each"));
     measure_idle(nodes, say)?;
     in_parallel(broker, groups, &|admin, at| {
         let offsets = Offsets::from([((name(at % topics), 0), Committed::at(0))]);
-        let commit = || admin.alter_group_offsets(&name(at), &offsets).ok().filter(|it| it.is_empty());
+        let commit =
+            || admin.alter_group_offsets(&name(at), &offsets).ok().filter(|it| it.is_empty());
         eventually("a group has committed", commit);
     });
     say(&format!("{groups} groups have committed and left"));
@@ -45,13 +48,18 @@ pub fn check(nodes: &mut Nodes, percent: usize, say: &dyn Fn(&str)) -> Outcome<(
             let sending = scope.spawn(|| fleet.send(sequence));
             if let Some(id) = victim {
                 thread::sleep(Duration::from_millis(40) * u32::try_from(percent)?);
-                say(&format!("node {id} was killed and took {:.1?} to restart", nodes.kill_and_restart(id)?));
+                say(&format!(
+                    "node {id} was killed and took {:.1?} to restart",
+                    nodes.kill_and_restart(id)?
+                ));
             }
             Ok(sending.join().map_err(|_| "a producer has failed")?)
         })?;
         fleet.assert_stored_once(sequence, &round);
         let (batches, refusals) = (round.offsets.len(), round.refusals.len());
-        say(&format!("sequence {sequence}: {batches} batches stored once, after {refusals} refusals"));
+        say(&format!(
+            "sequence {sequence}: {batches} batches stored once, after {refusals} refusals"
+        ));
         nodes.sample()?;
     }
     match connect(broker).list_groups()?.len() {
@@ -95,7 +103,8 @@ fn measure_idle(nodes: &mut Nodes, say: &dyn Fn(&str)) -> Outcome<()> {
     nodes.sample()?;
     let (turns, cpu_us, began) = (nodes.long_turns(), nodes.cpu_us()?, Instant::now());
     thread::sleep(IDLE_TIME);
-    let share = |(after, before): (u64, u64)| (after - before) as f64 / began.elapsed().as_secs_f64() / 1e4;
+    let share =
+        |(after, before): (u64, u64)| (after - before) as f64 / began.elapsed().as_secs_f64() / 1e4;
     let shares: Vec<_> = nodes.cpu_us()?.into_iter().zip(cpu_us).map(share).collect();
     nodes.sample()?;
     let turns = nodes.long_turns() - turns;
