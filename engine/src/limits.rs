@@ -5,6 +5,7 @@
 mod acl;
 mod cluster;
 mod compaction;
+mod growth;
 mod log;
 mod mirror;
 mod placement;
@@ -21,7 +22,7 @@ pub use self::{
     acl::*, cluster::*, compaction::*, log::*, mirror::*, producers::*, share_groups::*,
     streams::*, transactions::*,
 };
-pub(crate) use self::{placement::*, scheduler::*, tier::*};
+pub(crate) use self::{growth::*, placement::*, scheduler::*, tier::*};
 
 pub use crate::released::limits::*;
 
@@ -385,8 +386,8 @@ pub const GROUP_RECORD_BYTES_MAX: usize = 8 << 20;
 /// What a batch adds to a record that it has for itself, in bytes, at most: a header and lengths.
 pub const GROUP_RECORD_FRAME_BYTES: usize = 128;
 
-/// Memory of what the members of all groups of a shard say of themselves, and of their parts, in
-/// bytes. A consumer takes 1 or 2 KiB; beyond it there are no new members.
+/// The lowest default limit on the memory of a shard's group members, in bytes. A consumer takes 1
+/// or 2 KiB.
 pub const GROUP_MEMBERS_BYTES_MAX: usize = 128 << 20;
 
 /// What their committed offsets may take is so many times that: some two million offsets.

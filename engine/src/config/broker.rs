@@ -262,6 +262,11 @@ impl BrokerConfig {
         u64::try_from(Reader(&self.settings).integer("millrace.set.aside.max.bytes")).ok()
     }
 
+    /// The limits of one of `shards`, on a node that has `memory_bytes`.
+    pub(crate) fn state_limits(&self, memory_bytes: u64, shards: u16) -> super::StateLimits {
+        super::state_limits::read(&Reader(&self.settings), memory_bytes, shards)
+    }
+
     /// Whether `millrace.forgotten.files` gives up this partition directory or journal file.
     #[must_use]
     pub fn forgets_file(&self, name: &str) -> bool {

@@ -53,6 +53,7 @@ mod share;
 mod socket_buffers;
 mod source;
 mod startup;
+mod state_limits;
 mod tier;
 mod tier_request;
 mod topic;
@@ -93,6 +94,7 @@ pub use security::{AuthorizerConfig, LAG_USER, METRICS_LISTENER, SecurityConfig}
 pub use share::{OffsetReset, ShareSettings};
 pub use socket_buffers::SocketBuffers;
 pub use source::{Flag, Origin, Sources};
+pub(crate) use state_limits::StateLimits;
 pub(crate) use tier::{Limits, TierSettings};
 pub use tier::{TIER_RESTORE, TierConfig, TierLocation};
 pub use tier_request::{TierAction, TierRequest};

@@ -86,6 +86,13 @@ pub(super) const OWN: &[Definition] = &[
         "The names of partition directories and journal files that a node has permanently lost, \
          or `*` for all. It goes on without them, and their records are lost. Set this for one \
          startup only."),
+    row("millrace.group.members.bytes", Rule::Integer(Long, -1, MAX), Some("-1"),
+        "The most memory for the members of groups, divided among the shards. -1 is a sixteenth \
+         of the memory of the host or the cgroup, and at least 128 MiB per shard."),
+    row("millrace.group.offsets.bytes", Rule::Integer(Long, -1, MAX), Some("-1"),
+        "The most memory for committed offsets and the state of share groups, divided among the \
+         shards. -1 is an eighth of the memory of the host or the cgroup, and at least 256 MiB \
+         per shard."),
     row("millrace.io.backend", Rule::OneOf(&["auto", "io_uring", "epoll"]), Some("auto"),
         "The kernel interface for sockets and files. `auto` uses io_uring, and falls back to epoll \
          with a warning if io_uring is unavailable, as in a default Docker container. With \
@@ -215,7 +222,8 @@ pub(super) const OWN: &[Definition] = &[
          share, as `file:///PATH`."),
     row("millrace.transaction.max.ids", Rule::Integer(Int, 1, INT_MAX), Some("100000"),
         "The most transactional IDs in one partition of `__transaction_state`. Beyond it, \
-         InitProducerId for a new ID gets POLICY_VIOLATION."),
+         InitProducerId for a new ID gets POLICY_VIOLATION. If this is not set, the limit rises \
+         until the IDs of a node can take an eighth of the memory of the host or the cgroup."),
     row("millrace.transaction.max.open", Rule::Integer(Int, 1, INT_MAX), Some("2000"),
         "The most open transactions in one partition of `__transaction_state`. Beyond it, a new \
          transaction gets CONCURRENT_TRANSACTIONS, which producers retry."),

@@ -26,6 +26,7 @@ pub struct Memory {
     bound_bytes: usize,
     /// Counted apart: they stay for days, and are to keep no member out.
     offsets_bytes: Rc<Cell<usize>>,
+    offsets_bound_bytes: usize,
 }
 
 impl Default for Memory {
@@ -38,12 +39,18 @@ impl Memory {
     /// Memory for members that take up to `bound_bytes` together.
     #[must_use]
     pub fn new(bound_bytes: usize) -> Self {
-        Self { held_bytes: Rc::default(), bound_bytes, offsets_bytes: Rc::default() }
+        Self::with_bounds(bound_bytes, bound_bytes.saturating_mul(GROUP_OFFSETS_TIMES_MEMBERS))
+    }
+
+    /// Memory with separate bounds for members and for committed offsets.
+    pub(crate) fn with_bounds(bound_bytes: usize, offsets_bound_bytes: usize) -> Self {
+        let (held_bytes, offsets_bytes) = Default::default();
+        Self { held_bytes, bound_bytes, offsets_bytes, offsets_bound_bytes }
     }
 
     /// The count and the bound of committed offsets.
     pub(super) fn of_offsets(&self) -> Self {
-        let bound_bytes = self.bound_bytes.saturating_mul(GROUP_OFFSETS_TIMES_MEMBERS);
+        let bound_bytes = self.offsets_bound_bytes;
         Self { held_bytes: self.offsets_bytes.clone(), bound_bytes, ..self.clone() }
     }
 

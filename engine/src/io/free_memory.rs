@@ -9,6 +9,13 @@ use std::{
 
 use super::cgroup;
 
+/// The memory of the host, or the limit of a cgroup or `ulimit` if that is lower. It is 0 without
+/// `/proc`. This call blocks.
+#[must_use]
+pub fn total_memory_bytes() -> u64 {
+    FreeMemory::under(Path::new("/")).total_bytes()
+}
+
 /// Reads the free memory of the host, and what cgroups and `ulimit` leave this process.
 #[derive(Debug)]
 pub(super) struct FreeMemory {
@@ -28,6 +35,12 @@ impl FreeMemory {
         let host = kib_as_bytes(&memory, "MemAvailable:").unwrap_or(0);
         let cgroups = self.cgroups.iter().filter_map(|directory| free_in_cgroup(directory));
         cgroups.chain(self.below_ulimits()).chain(self.uncommitted(&memory)).fold(host, u64::min)
+    }
+
+    fn total_bytes(&self) -> u64 {
+        let host = kib_as_bytes(&self.read("proc/meminfo"), "MemTotal:").unwrap_or(0);
+        let cgroups = self.cgroups.iter().filter_map(|directory| cgroup::memory(directory));
+        cgroups.chain(self.below_ulimits()).fold(host, u64::min)
     }
 
     /// What `ulimit -v` and `ulimit -d` leave. They count mapped memory, even if it is untouched.
@@ -94,16 +107,32 @@ mod tests {
     use super::*;
 
     fn free_bytes(files: &[(&str, &str)]) -> u64 {
+        measure(files, FreeMemory::bytes)
+    }
+
+    fn measure(files: &[(&str, &str)], bytes: fn(&FreeMemory) -> u64) -> u64 {
         let root = tempfile::tempdir().expect("a directory");
         for (name, text) in files {
             let path = root.path().join(name);
             fs::create_dir_all(path.parent().expect("it has one")).expect("created");
             fs::write(path, text).expect("written");
         }
-        FreeMemory::under(root.path()).bytes()
+        bytes(&FreeMemory::under(root.path()))
     }
 
     const HOST: (&str, &str) = ("proc/meminfo", "MemFree: 1 kB\nMemAvailable:    1000 kB\n");
+
+    #[test]
+    fn the_total_is_the_lower_of_the_host_and_the_cgroup() {
+        let files = [
+            ("proc/meminfo", "MemTotal: 1000 kB\n"),
+            ("proc/self/cgroup", "0::/pod\n"),
+            ("proc/self/mountinfo", "30 23 0:26 / /cg rw - cgroup2 cgroup2 rw\n"),
+            ("cg/pod/memory.max", "9000\n"),
+        ];
+        let total = |count: usize| measure(&files[..count], FreeMemory::total_bytes);
+        assert_eq!([0, 3, 4].map(total), [0, 1_024_000, 9_000]);
+    }
 
     #[test]
     fn the_host_counts_without_a_cgroup_and_nothing_is_free_without_proc() {

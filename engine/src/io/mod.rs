@@ -43,6 +43,7 @@ use std::{
 };
 
 use buf::{IoRange, Slice};
+pub use free_memory::total_memory_bytes;
 pub use race::race;
 pub use sys::{allowed_cpus, keep_on};
 

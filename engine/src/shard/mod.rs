@@ -148,6 +148,9 @@ pub struct ShardSetup<E: Env> {
     /// The rate limits of background transfers. All shards must share them, or each gets the whole
     /// rate.
     pub rates: NodeRates,
+    /// The memory of the whole node, which the default limits on the state of clients follow. With
+    /// 0 they have their lowest values.
+    pub memory_bytes: u64,
 }
 
 impl<E: Env> ShardSetup<E> {
@@ -162,7 +165,20 @@ impl<E: Env> ShardSetup<E> {
         image: Arc<Image>,
     ) -> Self {
         let (absent, offline, groups, quotas, rates) = Default::default();
-        Self { id, count, env, pool, directories, image, absent, offline, groups, quotas, rates }
+        Self {
+            id,
+            count,
+            env,
+            pool,
+            directories,
+            image,
+            absent,
+            offline,
+            groups,
+            quotas,
+            rates,
+            memory_bytes: 0,
+        }
     }
 }
 

@@ -113,6 +113,11 @@ impl Coordinator {
         }
     }
 
+    /// Changes the limit for new IDs. Known IDs keep working beyond it.
+    pub(crate) fn set_max_ids(&mut self, max_ids: usize) {
+        self.settings.max_ids = max_ids;
+    }
+
     /// Takes a record of the log. All records come in order, before any other call.
     ///
     /// # Errors

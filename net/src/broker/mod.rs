@@ -98,6 +98,8 @@ struct Plan {
     quotas: quota::Settings,
     /// How the default memory budgets shrink under a memory limit.
     memory_scale: MemoryScale,
+    /// The memory of the host or the cgroup.
+    memory_bytes: u64,
     /// The limit of all record caches. `None` turns them off.
     cache: Option<Arc<CacheBudget>>,
     journal_demand: JournalDemand,
@@ -182,6 +184,7 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
         nodes: Arc::new(nodes),
         health,
         memory_scale: options.memory_scale,
+        memory_bytes: millrace_engine::io::total_memory_bytes(),
         cache: resources::cache_budget(&config, &options),
         journal_demand: JournalDemand::default(),
         store,

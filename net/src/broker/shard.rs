@@ -165,6 +165,7 @@ async fn open(
     setup.absent = plan.meta.absent_directories().to_vec();
     setup.offline = plan.offline.clone();
     setup.groups = plan.config.groups.coordinator;
+    setup.memory_bytes = plan.memory_bytes;
     setup.quotas = plan.quotas;
     setup.rates = plan.rates.clone();
     let shard = Box::pin(Shard::start_with(setup, mesh, replication)).await;

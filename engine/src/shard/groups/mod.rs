@@ -23,6 +23,7 @@ use self::logic::{GroupDriver, Groups, Input};
 use super::{Shard, coordinator::Driver, failure::Failure, requests::Request, sync::join::Join};
 use crate::{
     batch::Marker,
+    config::StateLimits,
     group::{
         Actions, Coordinator, GroupRequest, Memory, OFFSETS_TOPIC, Rebalance, Settings,
         call::{Call, GroupResponse, Outcome, Refusal},
@@ -58,14 +59,14 @@ pub(super) struct Coordinators<E: Env> {
 
 impl<E: Env> Coordinators<E> {
     /// Creates an empty set for a shard whose buffer pool has `buffer_bytes`.
-    pub(super) fn new(settings: Settings, buffer_bytes: usize) -> Self {
+    pub(super) fn new(settings: Settings, buffer_bytes: usize, limits: StateLimits) -> Self {
         let batch_bytes_max = GROUP_RECORD_BYTES_MAX.min(buffer_bytes / BATCH_SHARE);
         let record_bytes_max = batch_bytes_max.saturating_sub(GROUP_RECORD_FRAME_BYTES);
         let record_bytes_max = record_bytes_max.min(settings.record_bytes_max);
         Self {
             settings: Settings { record_bytes_max, ..settings },
             batch_bytes_max,
-            memory: Memory::default(),
+            memory: Memory::with_bounds(limits.group_members_bytes, limits.group_offsets_bytes),
             first_image: OnceCell::new(),
             drivers: RefCell::default(),
             log_ends: RefCell::default(),

@@ -130,7 +130,8 @@ impl<E: Env> Shard<E> {
     pub(in crate::shard) fn without_partitions(setup: ShardSetup<E>, outlet: Outlet) -> Self {
         let ShardSetup { id, count, env, pool, directories, absent, image, .. } = setup;
         assert!(id.0 < count, "a shard is one of those there are");
-        let groups = groups::Coordinators::new(setup.groups, pool.budget_bytes());
+        let limits = image.config().state_limits(setup.memory_bytes, count);
+        let groups = groups::Coordinators::new(setup.groups, pool.budget_bytes(), limits);
         let postbox = Postbox::new(id, count, env.clone(), outlet);
         let context = Context::new(id, env, pool, postbox, directories, absent, image);
         let context = Rc::new(context.sharing(setup.rates));
@@ -146,7 +147,7 @@ impl<E: Env> Shard<E> {
             unopened,
             accounts: Accounts::new(setup.quotas),
             groups,
-            transactions: transactions::Coordinators::default(),
+            transactions: transactions::Coordinators::new(limits.transactional_ids),
             deliveries,
             replicator: OnceCell::new(),
             directories,

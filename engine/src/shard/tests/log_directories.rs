@@ -128,6 +128,7 @@ impl Node {
             groups: group::Settings::default(),
             quotas: crate::quota::Settings::default(),
             rates: crate::io::rates::NodeRates::default(),
+            memory_bytes: 0,
         }))
     }
 

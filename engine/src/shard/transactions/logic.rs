@@ -86,6 +86,11 @@ impl<E: Env> Logic<E> for Transactions {
         ticket: Ticket,
         call: Call,
     ) -> Decision<E, Self> {
+        if matches!(call, Call::Producer(_, ProducerCall::Init { .. })) {
+            let shard = driver.shard();
+            let settings = shard.image().config().transactions;
+            state.set_max_ids(shard.inner.transactions.max_ids(&settings));
+        }
         let adds = matches!(call, Call::Producer(_, ProducerCall::Add(..)));
         let mut actions = state.call(now, ticket, call);
         // A replaced coordinator would respond for an earlier transaction, but it cannot write.

@@ -23,6 +23,7 @@ use self::{
 };
 use super::{Shard, coordinator::Driver, failure::Failure, values::produce::Claim};
 use crate::{
+    config::TransactionConfig,
     group::{self, call::CommitOffsets, partition_of},
     io::Env,
     meta::Topic,
@@ -36,15 +37,20 @@ use crate::{
 /// The transaction coordinators of one shard; sorted, so that a simulation repeats itself.
 pub(super) struct Coordinators<E: Env> {
     drivers: RefCell<BTreeMap<TopicPartition, TransactionDriver<E>>>,
-}
-
-impl<E: Env> Default for Coordinators<E> {
-    fn default() -> Self {
-        Self { drivers: RefCell::default() }
-    }
+    /// The transactional IDs that this shard has memory for.
+    shared_ids: usize,
 }
 
 impl<E: Env> Coordinators<E> {
+    pub(super) fn new(shared_ids: usize) -> Self {
+        Self { drivers: RefCell::default(), shared_ids }
+    }
+
+    /// The limit on the IDs of each coordinator. It falls if the shard takes over further ones.
+    fn max_ids(&self, settings: &TransactionConfig) -> usize {
+        settings.max_ids.max(self.shared_ids / self.drivers.borrow().len().max(1))
+    }
+
     /// Drops them all, as a kill does.
     #[cfg(any(test, feature = "fake-io"))]
     pub(super) fn forget(&self) {

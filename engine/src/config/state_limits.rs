@@ -1,0 +1,42 @@
+//! Derives a shard's limits on the state of clients from the settings and the node's memory.
+
+use super::reader::Reader;
+use crate::limits::{
+    GROUP_MEMBERS_BYTES_MAX, GROUP_MEMBERS_MEMORY_SHARE, GROUP_OFFSETS_MEMORY_SHARE,
+    GROUP_OFFSETS_TIMES_MEMBERS, TRANSACTIONAL_ID_MEMORY_BYTES, TRANSACTIONAL_IDS_MEMORY_SHARE,
+};
+
+/// The limits of one shard.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StateLimits {
+    pub(crate) group_members_bytes: usize,
+    pub(crate) group_offsets_bytes: usize,
+    /// The IDs that its coordinators divide, if that gives each more than the default of
+    /// `millrace.transaction.max.ids`. It is 0 if that setting is given.
+    pub(crate) transactional_ids: usize,
+}
+
+pub(super) fn read(reader: &Reader<'_>, memory_bytes: u64, shards: u16) -> StateLimits {
+    let per_shard = |bytes: u64| usize::try_from(bytes / u64::from(shards)).unwrap_or(usize::MAX);
+    let limit = |name, share: u64, least_bytes: usize| match u64::try_from(reader.integer(name)) {
+        Ok(bytes) => per_shard(bytes),
+        Err(_) => per_shard(memory_bytes / share).max(least_bytes),
+    };
+    let ids_bytes = match reader.is_given("millrace.transaction.max.ids") {
+        true => 0,
+        false => per_shard(memory_bytes / TRANSACTIONAL_IDS_MEMORY_SHARE),
+    };
+    StateLimits {
+        group_members_bytes: limit(
+            "millrace.group.members.bytes",
+            GROUP_MEMBERS_MEMORY_SHARE,
+            GROUP_MEMBERS_BYTES_MAX,
+        ),
+        group_offsets_bytes: limit(
+            "millrace.group.offsets.bytes",
+            GROUP_OFFSETS_MEMORY_SHARE,
+            GROUP_MEMBERS_BYTES_MAX * GROUP_OFFSETS_TIMES_MEMBERS,
+        ),
+        transactional_ids: ids_bytes / TRANSACTIONAL_ID_MEMORY_BYTES,
+    }
+}

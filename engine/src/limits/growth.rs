@@ -1,0 +1,14 @@
+//! The limits on state that grows with the number of clients. Each share is a divisor of the memory
+//! of the host or the cgroup.
+
+/// The share of group members.
+pub(crate) const GROUP_MEMBERS_MEMORY_SHARE: u64 = 16;
+
+/// The share of committed offsets and of the state of share groups.
+pub(crate) const GROUP_OFFSETS_MEMORY_SHARE: u64 = 8;
+
+/// The share of transactional IDs.
+pub(crate) const TRANSACTIONAL_IDS_MEMORY_SHARE: u64 = 8;
+
+/// The memory of a transactional ID with a name of usual length, in bytes.
+pub(crate) const TRANSACTIONAL_ID_MEMORY_BYTES: usize = 300;
