@@ -379,8 +379,8 @@ pub const GROUP_RELOAD_PAUSE_MAX_MS: u64 = 5_000;
 /// of any topic take by default.
 pub const GROUP_BATCH_BYTES: usize = 1 << 20;
 
-/// Longest batch that one record of a group may make, in bytes: the members of a group with all
-/// that they say of themselves, and their assignment. Kafka takes 1 MiB (`max.message.bytes`).
+/// The longest batch with one record of a group, in bytes, unless `max.message.bytes` of
+/// `__consumer_offsets` is higher. A classic group's record has all subscriptions and assignments.
 pub const GROUP_RECORD_BYTES_MAX: usize = 8 << 20;
 
 /// What a batch adds to a record that it has for itself, in bytes, at most: a header and lengths.

@@ -139,8 +139,7 @@ const _: () = assert!(UNSENT_OWN_BYTES_PER_SHARD >= 2 * DESCRIBED_BYTES_MAX);
 /// fields that nobody knows yet.
 pub const REQUEST_HEADER_BYTES_MAX: usize = 64 << 10;
 
-/// Largest request other than Produce and Fetch, in bytes: none of them carries payload, and no
-/// longer body is read than of 1 MiB.
+/// The largest request other than Produce, Fetch, JoinGroup and SyncGroup, in bytes.
 pub const PLAIN_REQUEST_CAP_BYTES: usize = (1 << 20) + REQUEST_HEADER_BYTES_MAX;
 
 /// Largest Fetch, in bytes: all partitions that there may be, each of a topic of its own and in a

@@ -34,8 +34,8 @@ pub struct CoordinatorConfig {
     pub offsets_retention_ms: i64,
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval_ms: u64,
-    /// Longest key and value that a record of a group may have together, in bytes: no setting, and
-    /// less in tests.
+    /// The most bytes in the key and the value of a group's record. If it has its default, a shard
+    /// raises it to `max.message.bytes` of `__consumer_offsets`.
     pub record_bytes_max: usize,
     /// Longest assignment that the coordinator makes itself, in steps of some 200 ns; others are
     /// work for the crew: no setting, and less in tests.

@@ -135,6 +135,11 @@ impl Coordinator {
         self.view.update(topics, are_new);
     }
 
+    /// Changes the limit for new records.
+    pub(crate) fn set_record_bytes_max(&mut self, bytes: usize) {
+        self.settings.record_bytes_max = bytes;
+    }
+
     /// Begins to serve what was replayed: members that the log holds have their session timeouts
     /// from now on to be heard of, so that nobody needs to join again after a restart.
     pub fn begin(&mut self, now: Now) {

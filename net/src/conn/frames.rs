@@ -11,7 +11,9 @@ use millrace_engine::io::buf::{Chain, Slice, TailBuf};
 use crate::{
     handler::{self, Kind},
     limits,
-    wire::{ApiId, DecodeError, InvalidRequest, frame::request_length},
+    wire::{
+        ApiId, DecodeError, InvalidRequest, frame::request_length, typed::carries_group_metadata,
+    },
 };
 
 /// Bytes of the length in front of every frame.
@@ -33,6 +35,8 @@ pub struct Frames {
     own: Option<TailBuf>,
     bytes: usize,
     cap_bytes: usize,
+    /// The limit for JoinGroup and SyncGroup, if it is above that of their kind.
+    group_cap_bytes: usize,
 }
 
 impl Frames {
@@ -40,7 +44,14 @@ impl Frames {
     /// longer than their API's requests may be by its key behind it.
     #[must_use]
     pub fn new(cap_bytes: usize) -> Self {
-        Self { slices: VecDeque::new(), settled: 0, own: None, bytes: 0, cap_bytes }
+        Self {
+            slices: VecDeque::new(),
+            settled: 0,
+            own: None,
+            bytes: 0,
+            cap_bytes,
+            group_cap_bytes: 0,
+        }
     }
 
     /// Takes received bytes.
@@ -71,7 +82,7 @@ impl Frames {
         if self.bytes < LENGTH_PREFIX_BYTES + KEY_BYTES {
             return Ok(None);
         }
-        if length > self.kind().frame_cap_bytes() {
+        if length > self.api_cap_bytes() {
             return Err(BadLength);
         }
         Ok(self.take_frame(length))
@@ -110,7 +121,7 @@ impl Frames {
         let bytes = self.slices.iter().flat_map(|slice| slice.iter()).skip(LENGTH_PREFIX_BYTES);
         let front: Vec<u8> = bytes.take(InvalidRequest::FRONT_BYTES).copied().collect();
         let claimed = i32::from_be_bytes(self.front());
-        let cap_bytes = self.cap_bytes.min(self.kind().frame_cap_bytes());
+        let cap_bytes = self.cap_bytes.min(self.api_cap_bytes());
         InvalidRequest::of_front(&front, DecodeError::FrameLength { claimed, cap_bytes })
     }
 
@@ -131,6 +142,19 @@ impl Frames {
         self.cap_bytes = cap_bytes;
     }
 
+    /// Sets the limit for JoinGroup and SyncGroup, and returns whether it has risen.
+    pub(super) fn set_group_cap(&mut self, cap_bytes: usize) -> bool {
+        std::mem::replace(&mut self.group_cap_bytes, cap_bytes) < cap_bytes
+    }
+
+    /// The limit for the API of the next request.
+    fn api_cap_bytes(&self) -> usize {
+        let cap_bytes = self.kind().frame_cap_bytes();
+        let is_raised =
+            self.group_cap_bytes > cap_bytes && self.api().is_some_and(carries_group_metadata);
+        if is_raised { self.group_cap_bytes } else { cap_bytes }
+    }
+
     /// The first `N` bytes, which are there.
     fn front<const N: usize>(&self) -> [u8; N] {
         let mut front = [0; N];
@@ -141,9 +165,13 @@ impl Frames {
 
     /// Of what kind the request is whose first bytes are there.
     fn kind(&self) -> Kind {
-        let [.., high, low] = self.front::<{ LENGTH_PREFIX_BYTES + KEY_BYTES }>();
         // A request that nobody knows ends its connection, however short.
-        ApiId::from_i16(i16::from_be_bytes([high, low])).map_or(Kind::Plain, handler::kind_of)
+        self.api().map_or(Kind::Plain, handler::kind_of)
+    }
+
+    fn api(&self) -> Option<ApiId> {
+        let [.., high, low] = self.front::<{ LENGTH_PREFIX_BYTES + KEY_BYTES }>();
+        ApiId::from_i16(i16::from_be_bytes([high, low]))
     }
 
     fn skip(&mut self, count: usize) {

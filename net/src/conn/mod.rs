@@ -342,12 +342,20 @@ async fn read(shared: &Rc<Shared>) {
         let goes_on = match frames.next() {
             Ok(Some(frame)) => !shared.closing.get() && take(shared, &mut frames, frame).await,
             Ok(None) => receive(shared, &mut frames).await.is_some(),
+            // Few connections need this limit, so it is only looked up now.
+            Err(_) if frames.set_group_cap(group_cap_bytes(&shared.broker)) => true,
             Err(_) => return shared.broker.report_invalid(&shared.peer, &frames.refused()),
         };
         if !goes_on {
             return;
         }
     }
+}
+
+/// The longest JoinGroup or SyncGroup request.
+fn group_cap_bytes(broker: &Broker) -> usize {
+    millrace_engine::shard::group_batch_bytes_max(&broker.image(), broker.shard.pool())
+        + limits::REQUEST_HEADER_BYTES_MAX
 }
 
 /// Reads nothing from a throttled client until its throttle time is over or the connection closes.

@@ -35,7 +35,8 @@ pub enum Kind {
 
 impl Kind {
     /// The longest request of this kind, in bytes behind its length. A Produce is bounded only by
-    /// what any frame of its connection is.
+    /// what any frame of its connection is. A connection may allow more for JoinGroup and
+    /// SyncGroup.
     #[must_use]
     pub fn frame_cap_bytes(self) -> usize {
         match self {
@@ -191,8 +192,11 @@ async fn reserve(call: &Call<'_>, factor: usize) -> Option<Option<Permit>> {
     if body_bytes <= limits::DECODED_AT_ONCE_BYTES {
         return Some(None);
     }
+    // Only JoinGroup and SyncGroup exceed the cap, and their further bytes are only copied.
+    let excess_bytes = body_bytes.saturating_sub(REQUEST_BODY_CAP_BYTES);
+    let bytes = factor * (body_bytes - excess_bytes) + excess_bytes;
     // A client that has left keeps no place in the queue.
-    race(call.broker.decoded.reserve(factor * body_bytes), call.closed.wait()).await.map(Some)
+    race(call.broker.decoded.reserve(bytes), call.closed.wait()).await.map(Some)
 }
 
 /// Counts the errors of a response, and charges its quota.

@@ -28,7 +28,8 @@ use super::{
     message_api,
 };
 
-/// Longest request body off the hot path, in bytes: some 10,000 topics with long names.
+/// Longest request body off the hot path, in bytes: some 10,000 topics with long names. JoinGroup
+/// and SyncGroup may be longer.
 pub const REQUEST_BODY_CAP_BYTES: usize = 1 << 20;
 
 /// Longest response body off the hot path that a client reads, in bytes.
@@ -64,9 +65,17 @@ pub trait Decoded {
     fn held_bytes(&self) -> usize;
 }
 
-fn request_limits() -> DecodeLimits {
+/// Whether requests of `api` may be as long as a group's record. They have no nested arrays, so
+/// the limit on the elements of one array bounds their decoded size.
+pub(crate) fn carries_group_metadata(api: ApiId) -> bool {
+    matches!(api, ApiId::JoinGroup | ApiId::SyncGroup)
+}
+
+fn request_limits(api: ApiId) -> DecodeLimits {
     let mut limits = response_limits();
-    limits.max_frame_bytes = REQUEST_BODY_CAP_BYTES;
+    if !carries_group_metadata(api) {
+        limits.max_frame_bytes = REQUEST_BODY_CAP_BYTES;
+    }
     limits.max_array_elements = REQUEST_ARRAY_CAP;
     limits
 }
@@ -235,7 +244,7 @@ macro_rules! typed_apis {
 
             impl Decode<'_> for $module::$request {
                 fn read(cursor: Cursor<'_>, version: i16) -> Result<Self, DecodeError> {
-                    read(cursor, version, request_limits()).map(|(request, _)| request)
+                    read(cursor, version, request_limits(ApiId::$key)).map(|(request, _)| request)
                 }
             }
 

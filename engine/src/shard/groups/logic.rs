@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, rc::Rc, sync::Arc};
 
-use super::load::Loaded;
+use super::{load::Loaded, record_limit::loadable_bytes};
 use crate::{
     batch::BatchOptions,
     config::Expiry,
@@ -75,6 +75,9 @@ impl<E: Env> Logic<E> for Groups {
         let (before, image) =
             (driver.logic().image_written.borrow().clone(), driver.shard().image());
         loaded.coordinator.set_topics(image.clone(), true);
+        let shard = driver.shard();
+        let record_bytes_max = shard.inner.groups.record_bytes_max(&image, shard.pool());
+        loaded.coordinator.set_record_bytes_max(record_bytes_max);
         loaded.coordinator.begin(now);
         let is_gone = |(topic, stored): &(&Arc<str>, &Option<TopicId>)| {
             let known = image.topic(topic).map(|topic| topic.id);
@@ -185,11 +188,12 @@ fn decision<E: Env>(
     if answers.iter().any(|(_, outcome)| *outcome == Err(Refusal::GroupTooLarge)) {
         driver.report(
             "a group's metadata exceeds the maximum record size, so its members were refused; use \
-             fewer members or smaller subscriptions",
+             fewer members or smaller subscriptions, or raise max.message.bytes of \
+             __consumer_offsets",
         );
     }
     let (shard, image) = (driver.shard(), driver.shard().image());
-    let longest_bytes = shard.inner.groups.batch_bytes_max;
+    let longest_bytes = loadable_bytes(shard.pool());
     let with_ids = Some(&*image);
     let mut batches = Batches::of(&records, now.wall_ms, longest_bytes, with_ids);
     if let Some(options) = producer.map(BatchOptions::in_transaction) {

@@ -8,6 +8,7 @@
 mod load;
 mod log_ends;
 mod logic;
+pub(super) mod record_limit;
 mod stored_ends;
 mod topics;
 
@@ -30,11 +31,8 @@ use crate::{
         check_expression, partition_of,
         share::call::LogEnds,
     },
-    io::Env,
-    limits::{
-        BATCH_SHARE, EVENT_LINES_MAX, EVENT_LINES_PERIOD, EVENT_TEXT_CHARS, GROUP_RECORD_BYTES_MAX,
-        GROUP_RECORD_FRAME_BYTES,
-    },
+    io::{Env, buf::Pool},
+    limits::{EVENT_LINES_MAX, EVENT_LINES_PERIOD, EVENT_TEXT_CHARS, GROUP_RECORD_FRAME_BYTES},
     meta::{Image, Topic},
     notice::{Level, RateLimit},
     types::{PartitionIndex, ProducerId, TopicPartition},
@@ -43,9 +41,6 @@ use crate::{
 /// The coordinators of one shard; sorted, so that a simulation repeats itself.
 pub(super) struct Coordinators<E: Env> {
     settings: Settings,
-    /// The longest batch that a log accepts and can load again. Kafka's limit is 1 MiB
-    /// (`max.message.bytes`).
-    batch_bytes_max: usize,
     /// The memory that the members of all these groups use.
     memory: Memory,
     /// The first metadata of this process.
@@ -58,14 +53,10 @@ pub(super) struct Coordinators<E: Env> {
 }
 
 impl<E: Env> Coordinators<E> {
-    /// Creates an empty set for a shard whose buffer pool has `buffer_bytes`.
-    pub(super) fn new(settings: Settings, buffer_bytes: usize, limits: StateLimits) -> Self {
-        let batch_bytes_max = GROUP_RECORD_BYTES_MAX.min(buffer_bytes / BATCH_SHARE);
-        let record_bytes_max = batch_bytes_max.saturating_sub(GROUP_RECORD_FRAME_BYTES);
-        let record_bytes_max = record_bytes_max.min(settings.record_bytes_max);
+    /// Creates an empty set.
+    pub(super) fn new(settings: Settings, limits: StateLimits) -> Self {
         Self {
-            settings: Settings { record_bytes_max, ..settings },
-            batch_bytes_max,
+            settings,
             memory: Memory::with_bounds(limits.group_members_bytes, limits.group_offsets_bytes),
             first_image: OnceCell::new(),
             drivers: RefCell::default(),
@@ -96,9 +87,13 @@ impl<E: Env> Coordinators<E> {
         }
     }
 
-    /// The longest batch that a coordinator may append.
-    pub(super) fn batch_bytes_max(&self) -> usize {
-        self.batch_bytes_max
+    /// The most bytes in the key and the value of one record.
+    fn record_bytes_max(&self, image: &Image, pool: &Pool) -> usize {
+        let batch_bytes = record_limit::group_batch_bytes_max(image, pool);
+        let bytes = batch_bytes.saturating_sub(GROUP_RECORD_FRAME_BYTES);
+        // A program that embeds the broker may have chosen a limit.
+        let chosen = self.settings.record_bytes_max;
+        if chosen == Settings::default().record_bytes_max { bytes } else { bytes.min(chosen) }
     }
 
     fn find(&self, partition: TopicPartition) -> Option<GroupDriver<E>> {
@@ -295,8 +290,12 @@ impl<E: Env> Shard<E> {
         }
         let are_new =
             image.topics_changed_from(before).any(|topic| before.topic_by_id(topic.id).is_none());
+        let record_bytes_max = self.inner.groups.record_bytes_max(image, self.pool());
         for driver in drivers {
-            driver.with_state(|loaded, _| loaded.coordinator.set_topics(image.clone(), are_new));
+            driver.with_state(|loaded, _| {
+                loaded.coordinator.set_topics(image.clone(), are_new);
+                loaded.coordinator.set_record_bytes_max(record_bytes_max);
+            });
         }
     }
 

@@ -131,7 +131,7 @@ impl<E: Env> Shard<E> {
         let ShardSetup { id, count, env, pool, directories, absent, image, .. } = setup;
         assert!(id.0 < count, "a shard is one of those there are");
         let limits = image.config().state_limits(setup.memory_bytes, count);
-        let groups = groups::Coordinators::new(setup.groups, pool.budget_bytes(), limits);
+        let groups = groups::Coordinators::new(setup.groups, limits);
         let postbox = Postbox::new(id, count, env.clone(), outlet);
         let context = Context::new(id, env, pool, postbox, directories, absent, image);
         let context = Rc::new(context.sharing(setup.rates));

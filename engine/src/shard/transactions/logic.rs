@@ -8,7 +8,7 @@ use crate::{
     config::Expiry,
     coordination::{Now, Ticket, record::RecordError},
     io::Env,
-    limits::{EVENT_TEXT_CHARS, GROUP_RECORD_FRAME_BYTES},
+    limits::{BATCH_SHARE, EVENT_TEXT_CHARS, GROUP_RECORD_BYTES_MAX, GROUP_RECORD_FRAME_BYTES},
     shard::{
         Shard,
         coordinator::{Absence, Decision, Driver, Logic, batches::Batches, load::Replay},
@@ -66,8 +66,7 @@ impl<E: Env> Logic<E> for Transactions {
     const RELOADS_WITHOUT_CALLS: bool = true;
 
     fn empty(shard: &Shard<E>) -> Coordinator {
-        let batch_bytes_max = shard.inner.groups.batch_bytes_max();
-        let record_bytes_max = batch_bytes_max.saturating_sub(GROUP_RECORD_FRAME_BYTES);
+        let record_bytes_max = batch_bytes_max(shard).saturating_sub(GROUP_RECORD_FRAME_BYTES);
         Coordinator::new(shard.image().config().transactions, record_bytes_max)
     }
 
@@ -121,6 +120,11 @@ impl<E: Env> Logic<E> for Transactions {
     }
 }
 
+/// The longest batch that a transaction coordinator may append.
+fn batch_bytes_max<E: Env>(shard: &Shard<E>) -> usize {
+    GROUP_RECORD_BYTES_MAX.min(shard.pool().full_budget_bytes() / BATCH_SHARE)
+}
+
 fn decision<E: Env>(
     driver: &TransactionDriver<E>,
     now: Now,
@@ -134,7 +138,7 @@ fn decision<E: Env>(
              the ID {first:.EVENT_TEXT_CHARS$}"
         ));
     }
-    let longest_bytes = driver.shard().inner.groups.batch_bytes_max();
+    let longest_bytes = batch_bytes_max(driver.shard());
     let then = (!markers.is_empty()).then(|| -> Box<dyn FnOnce()> {
         let (driver, generation) = (driver.clone(), driver.generation());
         Box::new(move || {
