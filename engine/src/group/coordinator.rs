@@ -1,6 +1,7 @@
 //! The groups of one partition of `__consumer_offsets`, and when each has something to do.
 
 mod cleanup;
+mod delete;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -47,6 +48,8 @@ pub struct Coordinator {
     expiry_from: String,
     /// At most two: one that has begun, and one for the topics that were deleted since.
     deletions: VecDeque<cleanup::Deletion>,
+    /// The groups that are being deleted, each with the call that waits for that.
+    deleted_groups: BTreeMap<String, Ticket>,
 }
 
 impl Coordinator {
@@ -161,6 +164,9 @@ impl Coordinator {
     /// Answers a call now or later. `fresh_id` are random bytes, for a member that needs an id.
     pub fn call(&mut self, now: Now, ticket: Ticket, fresh_id: [u8; 16], call: Call) -> Actions {
         let mut out = Actions::default();
+        if let Some(id) = call.group() {
+            self.complete_group_deletion(id, &mut out);
+        }
         match self.answer(now, ticket, fresh_id, call, &mut out) {
             Ok(None) => {}
             Ok(Some(answer)) => out.answers.push((ticket, Ok(answer))),
@@ -216,7 +222,7 @@ impl Coordinator {
                 let described = consumer.described(&self.settings.consumer);
                 GroupResponse::ConsumersDescribed(Box::new(described))
             }
-            Call::Delete(id) => self.delete(&id, out)?,
+            Call::Delete(id) => return self.delete(&id, ticket, out).map(|()| None),
             Call::List => {
                 GroupResponse::Listed(self.groups.values().filter_map(Entry::listed).collect())
             }
@@ -244,6 +250,7 @@ impl Coordinator {
         out: &mut Actions,
         work: impl FnOnce(&mut Entry, &mut Context<'_>) -> T,
     ) -> Option<T> {
+        self.complete_group_deletion(id, out);
         let entry = self.groups.get_mut(id)?;
         let (settings, memory, view) = (&self.settings, &self.memory, &self.view);
         let mut context = Context { settings, memory, now, view, out };
@@ -266,6 +273,7 @@ impl Coordinator {
         out: &mut Actions,
         work: impl FnOnce(&mut Entry, &mut Context<'_>) -> T,
     ) -> T {
+        self.complete_group_deletion(id, out);
         if !self.groups.contains_key(id) {
             self.groups.insert(id.to_owned(), Entry::new(id));
         }
@@ -436,13 +444,6 @@ impl Coordinator {
         outcome.ok_or(Refusal::NoSuchGroup)?.map(GroupResponse::OffsetsDeleted)
     }
 
-    fn delete(&mut self, id: &str, out: &mut Actions) -> Result<GroupResponse, Refusal> {
-        let entry = self.groups.get_mut(id).ok_or(Refusal::NoSuchGroup)?;
-        entry.delete(&mut out.records)?;
-        self.forget(id);
-        Ok(GroupResponse::Deleted)
-    }
-
     /// Lets `change` alter the share-partitions of each share group.
     pub(super) fn for_each_share(&mut self, mut change: impl FnMut(&mut share::Group)) {
         for entry in self.groups.values_mut() {
@@ -458,7 +459,7 @@ impl Coordinator {
     pub fn wake_at_ms(&self) -> Option<u64> {
         let deadline = self.deadlines.first().map(|(at_ms, _)| *at_ms);
         let look = (!self.groups.is_empty()).then_some(self.next_expiry_check_ms);
-        let deletion = self.deletions.front().map(|_| 0);
+        let deletion = (!self.deletions.is_empty() || !self.deleted_groups.is_empty()).then_some(0);
         [deadline, look, deletion].into_iter().flatten().min()
     }
 
@@ -475,6 +476,7 @@ impl Coordinator {
             self.with(&id, now, &mut out, |entry, context| entry.expire(context));
         }
         self.continue_deletion(now, &mut out);
+        self.continue_group_deletion(&mut out);
         if self.next_expiry_check_ms <= now.monotonic_ms {
             self.expire_offsets(now, &mut out);
         }

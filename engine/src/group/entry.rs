@@ -184,16 +184,13 @@ impl Entry {
     }
 
     /// Takes back all that the log holds of the group, which is to go.
-    pub(super) fn delete(&mut self, records: &mut Vec<Record>) -> Result<(), Refusal> {
-        if self.state() != State::Empty {
-            return Err(Refusal::NotEmpty);
-        }
+    pub(super) fn delete(&mut self, records: &mut Vec<Record>) {
+        assert_eq!(self.state(), State::Empty, "a deleted group has no members");
         self.offsets.remove_topics(&self.id, |_| true, usize::MAX, records);
         if let Group::Share(share) = &mut self.group {
             share.states.remove_topics(|_| true, records);
         }
         self.erase_members(records);
-        Ok(())
     }
 }
 

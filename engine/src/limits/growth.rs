@@ -12,3 +12,6 @@ pub(crate) const TRANSACTIONAL_IDS_MEMORY_SHARE: u64 = 8;
 
 /// The memory of a transactional ID with a name of usual length, in bytes.
 pub(crate) const TRANSACTIONAL_ID_MEMORY_BYTES: usize = 300;
+
+/// A group whose offsets count as more bytes than this is deleted in steps.
+pub(crate) const GROUP_DELETED_AT_ONCE_BYTES: usize = 256 << 10;

@@ -315,3 +315,37 @@ fn of_two_committed_offsets_the_later_one_in_the_log_wins() {
     rig.coordinator.end_transaction(ProducerId(1), Marker::Commit);
     assert_eq!(all(&mut rig), [50]);
 }
+
+/// Begins to delete a group with 20,000 offsets.
+fn begin_large_deletion() -> (Rig, Ticket) {
+    let mut rig = Rig::quick();
+    let offsets = (0..20_000).map(|partition| committed("t", partition, 1)).collect();
+    rig.ask(commit(nobody(), offsets)).expect("taken");
+    let ticket = rig.call(Call::Delete("g".to_owned()));
+    assert_eq!(rig.log.len(), 21_000);
+    (rig, ticket)
+}
+
+#[test]
+fn a_large_group_is_deleted_in_steps_and_the_response_comes_last() {
+    let (mut rig, ticket) = begin_large_deletion();
+    while rig.coordinator.wake_at_ms().is_some() {
+        let actions = rig.coordinator.wake(rig.now);
+        assert!((1..=4_000).contains(&actions.records.len()));
+        assert_eq!(actions.answers.is_empty(), rig.coordinator.wake_at_ms().is_some());
+        rig.take(actions);
+    }
+    assert_eq!(rig.answer(ticket), Ok(GroupResponse::Deleted));
+    rig.restart();
+    assert_eq!(listed(&mut rig), [""; 0]);
+}
+
+#[test]
+fn a_commit_during_a_deletion_begins_a_new_group() {
+    let (mut rig, ticket) = begin_large_deletion();
+    rig.ask(commit(nobody(), vec![committed("t", 19_999, 7)])).expect("taken");
+    assert_eq!(rig.answer(ticket), Ok(GroupResponse::Deleted));
+    rig.pass(1_000);
+    rig.restart();
+    assert_eq!(all(&mut rig), [7]);
+}
