@@ -90,6 +90,15 @@ groups:
           summary: "{{ $value }} replicas on {{ $labels.instance }} refuse appends"
           description: "They are corrupt, out of space or could not be opened. The log gives the reason."
 
+      - alert: MillraceLimitAlmostReached
+        expr: millrace_limit_used_ratio >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its limit {{ $labels.limit }}"
+          description: "New clients or changes are refused at the limit. `millrace cluster health` says what to do."
+
       - alert: MillraceRecordsSetAside
         expr: millrace_set_aside_bytes > 0
         for: 15m

@@ -6,6 +6,7 @@
 mod election;
 #[doc(hidden)]
 pub mod lean;
+mod limit_use;
 mod log_fault;
 mod mirror;
 pub(crate) mod owner;
@@ -15,6 +16,8 @@ mod tier;
 
 use std::fmt;
 
+pub(crate) use self::limit_use::Limit;
+pub use self::limit_use::LimitUse;
 pub use self::log_fault::LogFault;
 pub use self::mirror::{Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState};
 pub use self::set_aside::SetAsideUsage;

@@ -129,6 +129,12 @@ pub(crate) const SHARE_DOWNLOAD_BYTES_PER_SHARD: usize = UNSENT_OWN_BYTES_PER_SH
 /// shard gets one.
 pub(crate) const DEFAULT_BUDGET_PARTS_MAX: u16 = 2;
 
+/// How often a shard checks whether it must warn of a limit.
+pub(crate) const LIMIT_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The shortest time after which it repeats such a warning.
+pub(crate) const LIMIT_WARNING_INTERVAL: Duration = Duration::from_secs(3_600);
+
 /// A share fetch takes the bytes that its quota allows at once, divided by this.
 pub(crate) const SHARE_QUOTA_DIVISOR: usize = 8;
 

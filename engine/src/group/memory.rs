@@ -49,7 +49,7 @@ impl Memory {
     }
 
     /// The count and the bound of committed offsets.
-    pub(super) fn of_offsets(&self) -> Self {
+    pub(crate) fn of_offsets(&self) -> Self {
         let bound_bytes = self.offsets_bound_bytes;
         Self { held_bytes: self.offsets_bytes.clone(), bound_bytes, ..self.clone() }
     }
@@ -58,6 +58,11 @@ impl Memory {
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         self.held_bytes.get()
+    }
+
+    /// The bytes in use and their bound.
+    pub(crate) fn usage(&self) -> (usize, usize) {
+        (self.held_bytes(), self.bound_bytes)
     }
 
     /// Whether `wanted_bytes` may take the place of `had_bytes`. What does not grow always may: who

@@ -62,7 +62,7 @@ pub use self::{
     api::{
         calls,
         fetch_watch::{FetchStatistics, FetchWatch, Pending},
-        query, reads,
+        limit_use, query, reads,
         statistics::LogSample,
     },
     background::scrubber::Scrubber,

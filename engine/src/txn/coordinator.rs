@@ -362,6 +362,11 @@ impl Coordinator {
         (0..TRANSACTIONAL_IDS_EXPIRED_AT_ONCE).all(|_| self.transactions.pop_first().is_some())
     }
 
+    /// What counts towards the limits on IDs and on open transactions.
+    pub(crate) fn ids_and_open(&self) -> (usize, usize) {
+        (self.ids_weight, self.open.len())
+    }
+
     /// The figures at `now`.
     #[must_use]
     pub fn statistics(&self, now: Now) -> Statistics {

@@ -10,6 +10,7 @@ mod balance;
 mod control;
 mod controller_clients;
 mod directory_watch;
+mod limit_warnings;
 mod member;
 mod peer_address;
 mod replay;

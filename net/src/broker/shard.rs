@@ -49,6 +49,7 @@ pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
         None => (Rc::default(), Vec::new()),
     };
     start_log_maintenance(&shard, &plan);
+    env.spawn_background(super::limit_warnings::run(shard.clone()));
     let tiering = super::tiering::start(&shard, &plan);
     let broker = Rc::new(broker_of(&plan, shard.clone(), recorder));
     let connections =

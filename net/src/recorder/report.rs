@@ -13,8 +13,8 @@ use std::{
 use millrace_engine::{
     io::{Clock, Space, Spawn, race, runtime::RealEnv},
     metrics::{DiskMetrics, LongTurns},
-    shard::{Activity, LogSample, MirrorSample, Shard, TierActivity, TierSample},
-    types::{SetAsideUsage, TopicId},
+    shard::{Activity, LogSample, MirrorSample, Shard, TierActivity, TierSample, limit_use},
+    types::{LimitUse, SetAsideUsage, TopicId},
 };
 
 use super::{Recorder, ShardCounters};
@@ -48,7 +48,7 @@ impl Traffic {
 }
 
 /// A shard's state at one report.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Load {
     pub(crate) activity: Activity,
     pub(crate) transactions: millrace_engine::txn::Statistics,
@@ -60,6 +60,7 @@ pub(crate) struct Load {
     pub(crate) buffer_budget_bytes: u64,
     pub(crate) cache: millrace_engine::shard::CacheStatistics,
     pub(crate) tiering: TierActivity,
+    pub(crate) limits: Vec<LimitUse>,
 }
 
 #[expect(clippy::large_enum_variant, reason = "only a few are queued, and most are ticks")]
@@ -120,6 +121,7 @@ async fn report_ticks(shard: Shard<RealEnv>, recorder: Rc<Recorder>, sender: Syn
             buffer_budget_bytes: shard.pool().budget_bytes() as u64,
             cache: shard.cache_statistics(),
             tiering: shard.tier_activity(),
+            limits: limit_use::of_shard(&shard),
         };
         let traffic = recorder.traffic.borrow_mut().drain().collect();
         let sent = sender.try_send(Report::Tick(Instant::now(), load, traffic));

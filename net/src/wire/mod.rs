@@ -23,6 +23,7 @@ pub mod frame;
 mod grouped;
 mod header;
 mod invalid;
+pub(crate) mod limit_use;
 mod list;
 pub(crate) mod log_faults;
 mod message;

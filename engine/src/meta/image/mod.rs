@@ -4,6 +4,7 @@
 //! image per change is cheap, because images share their topics and most of their indexes.
 
 pub(super) mod ignored_settings;
+mod limit_use;
 mod records;
 mod removals;
 mod replicated;

@@ -8,6 +8,7 @@ pub mod calls;
 pub(super) mod connections;
 mod credit;
 pub(super) mod fetch_watch;
+pub mod limit_use;
 mod mirror;
 mod produce;
 pub mod query;

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use super::record_limit::LargeRecords;
 use crate::{
     batch::{Header, Marker, Record},
     group::{
@@ -18,12 +19,13 @@ pub(in crate::shard) struct Loaded {
     /// Topics that offsets were committed for; those of some may be gone again. Each has the ID
     /// that its last offset was committed for, if the record says.
     pub(super) topics: BTreeMap<Arc<str>, Option<TopicId>>,
+    pub(super) large_records: LargeRecords,
 }
 
 impl Loaded {
     /// Nothing yet, for a coordinator that knows of no group.
     pub(super) fn new(coordinator: Coordinator) -> Self {
-        Self { coordinator, topics: BTreeMap::new() }
+        Self { coordinator, topics: BTreeMap::new(), large_records: LargeRecords::default() }
     }
 }
 
@@ -43,6 +45,7 @@ impl Replay for Loaded {
             let known = self.topics.entry(topic).or_default();
             *known = if record.value.is_some() { id } else { *known };
         }
+        self.large_records.note(key, record.value);
         match header.is_transactional() {
             true => self.coordinator.replay_in_transaction(header.producer_id, key, record.value),
             false => self.coordinator.replay(key, record.value),

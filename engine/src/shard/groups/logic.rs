@@ -2,7 +2,10 @@
 
 use std::{cell::RefCell, rc::Rc, sync::Arc};
 
-use super::{load::Loaded, record_limit::loadable_bytes};
+use super::{
+    load::Loaded,
+    record_limit::{LargeRecords, loadable_bytes},
+};
 use crate::{
     batch::BatchOptions,
     config::Expiry,
@@ -38,11 +41,16 @@ pub(in crate::shard) struct Groups {
     /// process. What the log holds for topics that were not there then was committed for others of
     /// their names, whose end it may have missed.
     image_written: RefCell<Arc<Image>>,
+    large_records: RefCell<LargeRecords>,
 }
 
 impl Groups {
     pub(super) fn new(image: Arc<Image>) -> Self {
-        Self { image_written: RefCell::new(image) }
+        Self { image_written: RefCell::new(image), large_records: RefCell::default() }
+    }
+
+    pub(super) fn largest_record_bytes(&self) -> usize {
+        self.large_records.borrow().largest_bytes()
     }
 }
 
@@ -79,6 +87,7 @@ impl<E: Env> Logic<E> for Groups {
         let record_bytes_max = shard.inner.groups.record_bytes_max(&image, shard.pool());
         loaded.coordinator.set_record_bytes_max(record_bytes_max);
         loaded.coordinator.begin(now);
+        driver.logic().large_records.replace(std::mem::take(&mut loaded.large_records));
         let is_gone = |(topic, stored): &(&Arc<str>, &Option<TopicId>)| {
             let known = image.topic(topic).map(|topic| topic.id);
             known.is_none() || known != stored.or(before.topic(topic).map(|topic| topic.id))
@@ -194,6 +203,9 @@ fn decision<E: Env>(
     }
     let (shard, image) = (driver.shard(), driver.shard().image());
     let longest_bytes = loadable_bytes(shard.pool());
+    for record in &records {
+        driver.logic().large_records.borrow_mut().note(&record.key, record.value.as_deref());
+    }
     let with_ids = Some(&*image);
     let mut batches = Batches::of(&records, now.wall_ms, longest_bytes, with_ids);
     if let Some(options) = producer.map(BatchOptions::in_transaction) {

@@ -35,7 +35,7 @@ use crate::{
     limits::{EVENT_LINES_MAX, EVENT_LINES_PERIOD, EVENT_TEXT_CHARS, GROUP_RECORD_FRAME_BYTES},
     meta::{Image, Topic},
     notice::{Level, RateLimit},
-    types::{PartitionIndex, ProducerId, TopicPartition},
+    types::{Limit, LimitUse, PartitionIndex, ProducerId, TopicPartition},
 };
 
 /// The coordinators of one shard; sorted, so that a simulation repeats itself.
@@ -94,6 +94,18 @@ impl<E: Env> Coordinators<E> {
         // A program that embeds the broker may have chosen a limit.
         let chosen = self.settings.record_bytes_max;
         if chosen == Settings::default().record_bytes_max { bytes } else { bytes.min(chosen) }
+    }
+
+    /// The use of the limits on groups. `place` names this shard.
+    pub(super) fn limit_use(&self, shard: &Shard<E>, place: &str) -> [LimitUse; 3] {
+        let drivers = self.drivers.borrow();
+        let largest = drivers.values().map(|it| it.logic().largest_record_bytes()).max();
+        let record_bytes_max = self.record_bytes_max(&shard.image(), shard.pool());
+        [
+            Limit::GROUP_MEMBERS.at(place, self.memory.usage()),
+            Limit::GROUP_OFFSETS.at(place, self.memory.of_offsets().usage()),
+            Limit::GROUP_RECORD.at(place, (largest.unwrap_or(0), record_bytes_max)),
+        ]
     }
 
     fn find(&self, partition: TopicPartition) -> Option<GroupDriver<E>> {

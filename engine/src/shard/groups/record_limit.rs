@@ -1,9 +1,13 @@
 //! The limit on the size of one record in `__consumer_offsets`.
 
+use std::collections::BTreeMap;
+
 use crate::{
     group::OFFSETS_TOPIC,
     io::buf::Pool,
-    limits::{BATCH_SHARE, DECOMPRESSED_BATCH_CAP_BYTES, GROUP_RECORD_BYTES_MAX},
+    limits::{
+        BATCH_SHARE, DECOMPRESSED_BATCH_CAP_BYTES, GROUP_BATCH_BYTES, GROUP_RECORD_BYTES_MAX,
+    },
     meta::Image,
 };
 
@@ -18,4 +22,22 @@ pub fn group_batch_bytes_max(image: &Image, pool: &Pool) -> usize {
     let topic = image.topic(OFFSETS_TOPIC);
     let config = topic.map_or(&image.config().topic_defaults, |it| &it.config);
     config.max_message_bytes.max(GROUP_RECORD_BYTES_MAX).min(loadable_bytes(pool))
+}
+
+/// The sizes of a coordinator's current records that need a batch of their own, by key.
+#[derive(Default)]
+pub(super) struct LargeRecords(BTreeMap<Vec<u8>, usize>);
+
+impl LargeRecords {
+    /// Takes the next record of the log.
+    pub(super) fn note(&mut self, key: &[u8], value: Option<&[u8]>) {
+        match value.map(|it| key.len() + it.len()).filter(|bytes| *bytes > GROUP_BATCH_BYTES) {
+            Some(bytes) => self.0.insert(key.to_vec(), bytes),
+            None => self.0.remove(key),
+        };
+    }
+
+    pub(super) fn largest_bytes(&self) -> usize {
+        self.0.values().copied().max().unwrap_or(0)
+    }
 }

@@ -1,6 +1,7 @@
 //! Transactions on this shard: the coordinators of the partitions of `__transaction_state` that it
 //! leads, and the requests between coordinators and partitions.
 //!
+//! - `limit_use`: measures the use of their limits.
 //! - `logic`: connects a coordinator to its driver.
 //! - `markers`: sends the markers of a transaction.
 //! - `peer`: the two requests that may go to another node, and their bytes.
@@ -9,13 +10,17 @@
 //!
 //! The decisions are in `crate::txn`, and a leader's checks in `partition::transactions`.
 
+mod limit_use;
 mod logic;
 mod markers;
 pub(super) mod peer;
 pub(super) mod routing;
 mod serve;
 
-use std::{cell::RefCell, collections::BTreeMap};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+};
 
 use self::{
     logic::{TransactionDriver, Transactions},
@@ -39,11 +44,13 @@ pub(super) struct Coordinators<E: Env> {
     drivers: RefCell<BTreeMap<TopicPartition, TransactionDriver<E>>>,
     /// The transactional IDs that this shard has memory for.
     shared_ids: usize,
+    /// Of the partitions that have got an abort marker here, the one with the most.
+    most_aborted: Cell<Option<TopicPartition>>,
 }
 
 impl<E: Env> Coordinators<E> {
     pub(super) fn new(shared_ids: usize) -> Self {
-        Self { drivers: RefCell::default(), shared_ids }
+        Self { drivers: RefCell::default(), shared_ids, most_aborted: Cell::new(None) }
     }
 
     /// The limit on the IDs of each coordinator. It falls if the shard takes over further ones.

@@ -104,6 +104,9 @@ impl<E: Env> Shard<E> {
                 if found.is_replicated() {
                     found.check_epoch(leader_epoch.0)?;
                 }
+                if marker.outcome == Marker::Abort {
+                    self.inner.transactions.note_abort(self, target);
+                }
                 write_marker(&found, producer, marker, Some(number)).await
             }
         }

@@ -1,6 +1,6 @@
 //! What lies where on the brokers' disks (KIP-113), and how much room there is (KIP-827).
 
-use millrace_engine::types::{LogFault, SetAsideUsage, StalledQueue, TierStatus};
+use millrace_engine::types::{LimitUse, LogFault, SetAsideUsage, StalledQueue, TierStatus};
 
 use super::{Admin, checked, missing, records::leader_of};
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
             DescribeLogDirsTopic,
         },
     },
-    wire::{clocks, log_faults, queues, set_aside, tier_status},
+    wire::{clocks, limit_use, log_faults, queues, set_aside, tier_status},
 };
 
 /// One directory of a broker's `log.dirs`.
@@ -112,6 +112,22 @@ impl Admin {
             let response = links.call_node(node_id, &request, deadline)?;
             checked(response.error_code, None)?;
             Ok(clocks::decode(&response.unknown_tagged_fields))
+        })
+    }
+
+    /// How much the broker `node_id` uses of each limit that growth can reach. Kafka, and Millrace
+    /// up to 0.5.0, report none.
+    ///
+    /// # Errors
+    /// As [`Admin::set_aside_usage`].
+    pub fn limit_use(&mut self, node_id: i32) -> Result<Vec<LimitUse>> {
+        let mut request = DescribeLogDirsRequest::default();
+        request.topics = Some(Vec::new());
+        request.unknown_tagged_fields = limit_use::encode(&[]);
+        self.call(|links, deadline| {
+            let response = links.call_node(node_id, &request, deadline)?;
+            checked(response.error_code, None)?;
+            Ok(limit_use::decode(&response.unknown_tagged_fields))
         })
     }
 

@@ -11,7 +11,10 @@ use std::{
 
 use millrace_engine::{
     meta::Image,
-    shard::query::{OpenLog, faulty_logs},
+    shard::{
+        self,
+        query::{OpenLog, faulty_logs},
+    },
 };
 
 use crate::{
@@ -20,7 +23,7 @@ use crate::{
         DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
         DescribeLogDirsResult, DescribeLogDirsTopic,
     },
-    wire::{clocks, log_faults, queues, set_aside, tier_status, typed::TaggedFields},
+    wire::{clocks, limit_use, log_faults, queues, set_aside, tier_status, typed::TaggedFields},
 };
 
 /// The partitions that a request names; `None` for all.
@@ -76,7 +79,7 @@ pub(in crate::handler) async fn describe_log_dirs(
     filled!(DescribeLogDirsResponse { results: results, unknown_tagged_fields: fields })
 }
 
-/// The status of the bucket, the clocks or the queues, whichever is `asked` for.
+/// The status of the bucket, the clocks, the queues or the limits, whichever is `asked` for.
 async fn status_fields(broker: &Broker, asked: &TaggedFields, is_first: bool) -> TaggedFields {
     if tier_status::is_asked(asked) {
         let mut status = broker.shard.tier_status().await;
@@ -90,6 +93,8 @@ async fn status_fields(broker: &Broker, asked: &TaggedFields, is_first: bool) ->
         clocks::encode(&status.clock_differences())
     } else if is_first && queues::is_asked(asked) {
         queues::encode_stalls(&broker.shard.stalled_queues().await)
+    } else if is_first && limit_use::is_asked(asked) {
+        limit_use::encode(&shard::limit_use::of_node(&broker.shard).await)
     } else {
         TaggedFields::default()
     }

@@ -24,6 +24,7 @@ pub(super) fn respond(view: &View<'_>) -> Response {
     node::cluster(&mut page, view, &census);
     node::replicas(&mut page, view, &census);
     node::shards(&mut page, view.collector);
+    node::limits(&mut page, view.collector);
     node::cache(&mut page, view.collector);
     node::compaction(&mut page, view.collector);
     node::transactions(&mut page, view.collector);

@@ -8,7 +8,7 @@ use millrace_engine::{
     metrics::{DISK_METRICS, DiskMetrics, Distribution, WRITE_METRICS},
     notice,
     shard::{Activity, CacheStatistics},
-    types::MirrorState,
+    types::{LimitUse, MirrorState},
 };
 
 use super::writer::{Labels, Number, Page, label};
@@ -144,6 +144,13 @@ pub(super) fn shards(page: &mut Page, collector: &Collector) {
     let turns = Distribution::of(collector.shards().iter().map(|it| it.feed.turns.durations()));
     let help = "CPU time of the turns over 2.5 ms, in which a shard did not poll for I/O.";
     page.histograms("millrace_shard_long_turn_seconds", help, [(Labels::new(), turns)]);
+}
+
+pub(super) fn limits(page: &mut Page, collector: &Collector) {
+    let all = collector.shards().iter().flat_map(|shard| &shard.load.limits);
+    let highest = LimitUse::highest(all.cloned());
+    let series = highest.iter().map(|it| (label("limit", it.name()), it.ratio()));
+    page.each("millrace_limit_used_ratio", "Share of a limit that the fullest shard uses.", series);
 }
 
 pub(super) fn cache(page: &mut Page, collector: &Collector) {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use indicatif::HumanBytes;
-use millrace_engine::types::{ElectionWait, SetAsideUsage, TierProblem};
+use millrace_engine::types::{ElectionWait, LimitUse, SetAsideUsage, TierProblem};
 use millrace_net::client::{
     admin::{LogDir, Quorum},
     error::ClientError,
@@ -166,6 +166,7 @@ impl Diagnosis {
                     disks.log_dirs.iter().for_each(|dir| self.check_log_dir(id, dir));
                     disks.set_aside.iter().for_each(|(dir, it)| self.check_set_aside(id, dir, *it));
                     disks.bucket.problems.iter().for_each(|it| self.check_bucket(id, it));
+                    disks.limits.iter().for_each(|it| self.check_limit(id, it));
                 }
             }
             if node.is_some_and(|it| it.is_drained) {
@@ -209,6 +210,16 @@ impl Diagnosis {
             self.add("set_aside_over_budget", [id], message, &advice);
         } else if usage.entries > 0 {
             self.notes.push(format!("{message} {list}"));
+        }
+    }
+
+    /// A high use is only a note, because the remedy may be a rolling restart.
+    fn check_limit(&mut self, id: i32, usage: &LimitUse) {
+        let message = format!("On broker {id}, {usage}.");
+        if usage.is_critical() {
+            self.add("limit_critical", [id], message, usage.advice());
+        } else if usage.is_high() {
+            self.notes.push(format!("{message} {}", usage.advice()));
         }
     }
 

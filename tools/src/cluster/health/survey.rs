@@ -8,7 +8,7 @@ use std::{
 };
 
 use millrace_engine::types::{
-    LogFault, SetAsideUsage, StalledQueue, TierStatus, lean::LeanCollect,
+    LimitUse, LogFault, SetAsideUsage, StalledQueue, TierStatus, lean::LeanCollect,
 };
 use millrace_net::client::{
     admin::{Admin, ConfigEntry, LeaderlessPartitions, LogDir, Quorum, Resource},
@@ -26,7 +26,7 @@ const PARALLEL_MAX: usize = 64;
 /// The most under-replicated topics whose `min.insync.replicas` is read, with a request for each.
 const TOPICS_READ_MAX: usize = 200;
 
-/// What a broker has said about its log directories, its bucket and its queues.
+/// What a broker has said about its log directories, its bucket, its queues and its limits.
 pub struct Disks {
     /// The nodes whose clocks differ from its time, and by how many milliseconds.
     pub clocks: Vec<(i32, i64)>,
@@ -36,6 +36,7 @@ pub struct Disks {
     pub set_aside: Vec<(String, SetAsideUsage)>,
     pub bucket: TierStatus,
     pub stalls: Vec<StalledQueue>,
+    pub limits: Vec<LimitUse>,
 }
 
 /// What the cluster has said at one moment.
@@ -149,9 +150,10 @@ fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
     let bucket = if_supported(admin.tier_status(id)).transpose()?.flatten().unwrap_or_default();
     let stalls = if_supported(admin.stalled_queues(id)).transpose()?.unwrap_or_default();
     let clocks = if_supported(admin.clock_differences(id)).transpose()?.unwrap_or_default();
+    let limits = if_supported(admin.limit_use(id)).transpose()?.unwrap_or_default();
     // They only lead to notes, and hosted services may refuse to show them.
     let settings = admin.describe_configs(&Resource::Broker(id), None).unwrap_or_default();
-    Ok(Disks { clocks, settings, log_dirs, faults, set_aside, bucket, stalls })
+    Ok(Disks { clocks, settings, log_dirs, faults, set_aside, bucket, stalls, limits })
 }
 
 /// A cluster that does not describe its quorum is taken to have a controller.

@@ -1,0 +1,39 @@
+//! The use of the limits that growth can reach. Measuring it visits no group, transactional ID,
+//! producer or partition.
+
+use crate::{
+    io::Env,
+    shard::{Shard, requests::Request},
+    types::{LimitUse, ShardId},
+};
+
+/// The use of each limit on `shard`. The first shard adds the limits of the cluster.
+#[must_use]
+pub fn of_shard<E: Env>(shard: &Shard<E>) -> Vec<LimitUse> {
+    let place = format!("shard {}", shard.id().0);
+    let mut all = Vec::from(shard.inner.groups.limit_use(shard, &place));
+    all.extend(shard.inner.transactions.limit_use(shard, &place));
+    if shard.id() == ShardId(0) {
+        all.extend(shard.image().limit_use());
+    }
+    all
+}
+
+/// The highest use of each limit on any shard.
+pub async fn of_node<E: Env>(shard: &Shard<E>) -> Vec<LimitUse> {
+    let mut all = Vec::new();
+    for id in (0..shard.count()).map(ShardId) {
+        all.extend(shard.ask(id, Measure).await.unwrap_or_default());
+    }
+    LimitUse::highest(all)
+}
+
+struct Measure;
+
+impl<E: Env> Request<E> for Measure {
+    type Response = Vec<LimitUse>;
+
+    async fn serve(self, shard: Shard<E>) -> Self::Response {
+        of_shard(&shard)
+    }
+}
