@@ -3,6 +3,7 @@
 pub(crate) mod exactly_once;
 mod feature_pairs;
 mod groups;
+mod growth;
 mod long_listings;
 mod native_groups;
 mod queue_kills;

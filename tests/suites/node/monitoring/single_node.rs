@@ -181,3 +181,20 @@ fn every_refused_connection_is_counted_and_few_are_logged() {
     wait_for_line(&broker, "skipping lines about refused connections");
     assert!(broker.log().matches("refused a connection").count() < 50, "{}", broker.log());
 }
+
+#[test]
+fn each_limit_has_one_series_for_its_fullest_shard() {
+    let (broker, listener) = start_broker(&[
+        ("millrace.transaction.max.ids", "4"),
+        ("transaction.state.log.num.partitions", "2"),
+    ]);
+    for id in ["a", "b", "c"] {
+        millrace_tests::transactions::init_producer(broker.address(), id).expect("accepted");
+    }
+    listener.wait_for(r#"millrace_limit_used_ratio{limit="transactional_ids"}"#, Some(0.5));
+    let manual = fs::read_to_string(in_repository("docs/reference/limits.md")).expect("the manual");
+    for series in listener.scrape().keys().filter(|it| it.starts_with("millrace_limit_used")) {
+        let name = series.split('"').nth(1).expect("a label");
+        assert!(manual.contains(&format!("`{name}`")), "{name}");
+    }
+}
