@@ -264,7 +264,8 @@ impl BrokerConfig {
 
     /// The limits of one of `shards`, on a node that has `memory_bytes`.
     pub(crate) fn state_limits(&self, memory_bytes: u64, shards: u16) -> super::StateLimits {
-        super::state_limits::read(&Reader(&self.settings), memory_bytes, shards)
+        let directories = self.log_dirs.len().max(1);
+        super::state_limits::read(&Reader(&self.settings), memory_bytes, shards, directories)
     }
 
     /// Whether `millrace.forgotten.files` gives up this partition directory or journal file.

@@ -3,7 +3,8 @@
 use super::reader::Reader;
 use crate::limits::{
     GROUP_MEMBERS_BYTES_MAX, GROUP_MEMBERS_MEMORY_SHARE, GROUP_OFFSETS_MEMORY_SHARE,
-    GROUP_OFFSETS_TIMES_MEMBERS, TRANSACTIONAL_ID_MEMORY_BYTES, TRANSACTIONAL_IDS_MEMORY_SHARE,
+    GROUP_OFFSETS_TIMES_MEMBERS, PRODUCER_STATE_BYTES, PRODUCER_STATE_MEMORY_SHARE,
+    PRODUCERS_PER_VOLUME, TRANSACTIONAL_ID_MEMORY_BYTES, TRANSACTIONAL_IDS_MEMORY_SHARE,
 };
 
 /// The limits of one shard.
@@ -11,12 +12,19 @@ use crate::limits::{
 pub(crate) struct StateLimits {
     pub(crate) group_members_bytes: usize,
     pub(crate) group_offsets_bytes: usize,
+    /// For each log directory.
+    pub(crate) producer_state_bytes: usize,
     /// The IDs that its coordinators divide, if that gives each more than the default of
     /// `millrace.transaction.max.ids`. It is 0 if that setting is given.
     pub(crate) transactional_ids: usize,
 }
 
-pub(super) fn read(reader: &Reader<'_>, memory_bytes: u64, shards: u16) -> StateLimits {
+pub(super) fn read(
+    reader: &Reader<'_>,
+    memory_bytes: u64,
+    shards: u16,
+    directories: usize,
+) -> StateLimits {
     let per_shard = |bytes: u64| usize::try_from(bytes / u64::from(shards)).unwrap_or(usize::MAX);
     let limit = |name, share: u64, least_bytes: usize| match u64::try_from(reader.integer(name)) {
         Ok(bytes) => per_shard(bytes),
@@ -37,6 +45,11 @@ pub(super) fn read(reader: &Reader<'_>, memory_bytes: u64, shards: u16) -> State
             GROUP_OFFSETS_MEMORY_SHARE,
             GROUP_MEMBERS_BYTES_MAX * GROUP_OFFSETS_TIMES_MEMBERS,
         ),
+        producer_state_bytes: limit(
+            "millrace.producer.state.bytes",
+            PRODUCER_STATE_MEMORY_SHARE,
+            PRODUCERS_PER_VOLUME * PRODUCER_STATE_BYTES * directories,
+        ) / directories,
         transactional_ids: ids_bytes / TRANSACTIONAL_ID_MEMORY_BYTES,
     }
 }

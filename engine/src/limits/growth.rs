@@ -7,6 +7,9 @@ pub(crate) const GROUP_MEMBERS_MEMORY_SHARE: u64 = 16;
 /// The share of committed offsets and of the state of share groups.
 pub(crate) const GROUP_OFFSETS_MEMORY_SHARE: u64 = 8;
 
+/// The share of the state of idempotent producers.
+pub(crate) const PRODUCER_STATE_MEMORY_SHARE: u64 = 8;
+
 /// The share of transactional IDs.
 pub(crate) const TRANSACTIONAL_IDS_MEMORY_SHARE: u64 = 8;
 

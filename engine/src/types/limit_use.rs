@@ -19,6 +19,13 @@ pub(crate) struct Limit {
 }
 
 impl Limit {
+    pub(crate) const PRODUCER_STATE: Self = Self {
+        name: "producer_state",
+        unit: "bytes of producer state",
+        advice: "New idempotent producers must wait at the limit. Reuse producers, or raise \
+                 millrace.producer.state.bytes.",
+        stops_clients: true,
+    };
     pub(crate) const GROUP_MEMBERS: Self = Self {
         name: "group_members",
         unit: "bytes of group members",
@@ -71,6 +78,7 @@ impl Limit {
         Self::of_metadata("quotas", "users, client IDs and addresses with quotas");
 
     const ALL: &[Self] = &[
+        Self::PRODUCER_STATE,
         Self::GROUP_MEMBERS,
         Self::GROUP_OFFSETS,
         Self::GROUP_RECORD,

@@ -138,6 +138,22 @@ fn offsets_grow_with_the_memory() {
     assert!(!health(&broker).contains("the limit"));
 }
 
+#[test]
+fn producers_are_reported_before_they_are_refused() {
+    let broker = start(1, &[("millrace.producer.state.bytes", "20000")]);
+    for_each(&broker, 0..85, |link, _| {
+        let mut batch = wire::one_record_batch(b"value");
+        let id = link.producer_id().expect("an ID");
+        batch[43..57].copy_from_slice(&Writer::default().i64(id).i16(0).i32(0).bytes);
+        let checksum = crc32c::crc32c(&batch[21..]);
+        batch[17..21].copy_from_slice(&checksum.to_be_bytes());
+        let response = link.call(wire::ApiKey::Produce, 7, &wire::produce_body("t", 0, &batch));
+        wire::produced_at(&response.expect("a response")).expect("it is stored");
+        ErrorCode::None
+    });
+    assert_warns(&broker, "producer_state", "millrace.producer.state.bytes");
+}
+
 fn put_bytes(body: &mut Writer, count: usize) {
     body.i32(count.try_into().expect("it fits")).bytes.extend_from_slice(&vec![7; count]);
 }

@@ -4,7 +4,7 @@
 use crate::{
     io::Env,
     shard::{Shard, requests::Request},
-    types::{LimitUse, ShardId},
+    types::{Limit, LimitUse, ShardId},
 };
 
 /// The use of each limit on `shard`. The first shard adds the limits of the cluster.
@@ -13,6 +13,8 @@ pub fn of_shard<E: Env>(shard: &Shard<E>) -> Vec<LimitUse> {
     let place = format!("shard {}", shard.id().0);
     let mut all = Vec::from(shard.inner.groups.limit_use(shard, &place));
     all.extend(shard.inner.transactions.limit_use(shard, &place));
+    let producers = shard.log_directories().iter().map(|it| it.volume.producer_state_use());
+    all.extend(producers.max().map(|fullest| Limit::PRODUCER_STATE.at(&place, fullest)));
     if shard.id() == ShardId(0) {
         all.extend(shard.image().limit_use());
     }

@@ -131,6 +131,9 @@ impl<E: Env> Shard<E> {
         let ShardSetup { id, count, env, pool, directories, absent, image, .. } = setup;
         assert!(id.0 < count, "a shard is one of those there are");
         let limits = image.config().state_limits(setup.memory_bytes, count);
+        for directory in &directories {
+            directory.volume.set_producer_state_limit(limits.producer_state_bytes);
+        }
         let groups = groups::Coordinators::new(setup.groups, limits);
         let postbox = Postbox::new(id, count, env.clone(), outlet);
         let context = Context::new(id, env, pool, postbox, directories, absent, image);

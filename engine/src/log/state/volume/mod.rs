@@ -313,13 +313,12 @@ impl<E: Env> Volume<E> {
     }
 
     /// Sets the memory for the state of idempotent producers.
-    pub fn set_producer_state_limit(&self, bytes: usize) {
+    pub(crate) fn set_producer_state_limit(&self, bytes: usize) {
         self.producer_budget().set_limit(bytes);
     }
 
     /// The bytes that the state of idempotent producers takes, and their limit.
-    #[must_use]
-    pub fn producer_state_use(&self) -> (usize, usize) {
+    pub(crate) fn producer_state_use(&self) -> (usize, usize) {
         (self.producer_budget().used_bytes(), self.producer_budget().limit_bytes())
     }
 
