@@ -5,6 +5,7 @@ mod documented_commands;
 mod group_tools;
 mod habits;
 mod log_tools;
+mod many_topics;
 mod profiles;
 pub(crate) mod queue_tools;
 mod shims;

@@ -14,6 +14,10 @@ use millrace_net::client::{
 
 use crate::failure::Outcome;
 
+/// How often all partitions are checked while one is known to be before its end. That check finds
+/// newly assigned partitions, and repeats failed lookups.
+const FULL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
 /// Counts records and looks for the end.
 pub struct Progress {
     left: Option<u64>,
@@ -22,6 +26,9 @@ pub struct Progress {
     /// ends are not looked at.
     ends: Option<BTreeMap<Arc<str>, BTreeMap<i32, i64>>>,
     is_at_end: bool,
+    /// Partitions with their end offsets. Those that are found to have reached it are removed.
+    unfinished: Vec<(Arc<str>, i32, i64)>,
+    next_full_check: Instant,
     /// Since when the end of some partition cannot be looked up, and why.
     unknown_end: Option<(Instant, ClientError)>,
     /// How long an end is looked for: `default.api.timeout.ms`.
@@ -48,6 +55,8 @@ impl Progress {
             count: 0,
             ends: exit_at_end.then(BTreeMap::new),
             is_at_end: false,
+            unfinished: Vec::new(),
+            next_full_check: Instant::now(),
             unknown_end: None,
             lookup_limit,
             refused: BTreeMap::new(),
@@ -96,6 +105,13 @@ impl Progress {
     /// whose end cannot be looked up is given up after the lookup limit.
     pub fn check_end_offsets(&mut self, consumer: &mut Consumer) -> Outcome {
         let Some(ends) = &mut self.ends else { return Ok(()) };
+        let is_over = |(topic, partition, end): &mut (Arc<str>, i32, i64)| {
+            !consumer.known_position(topic, *partition).is_ok_and(|at| at < *end)
+        };
+        while self.unfinished.pop_if(is_over).is_some() {}
+        if !self.unfinished.is_empty() && Instant::now() < self.next_full_check {
+            return Ok(());
+        }
         let read = consumer.assignment();
         let mut unknown = read.clone();
         unknown.retain(|(topic, at)| ends.get(topic).is_none_or(|ends| !ends.contains_key(at)));
@@ -115,6 +131,12 @@ impl Progress {
                 None => since.elapsed() >= self.lookup_limit,
             };
         self.is_at_end = !read.is_empty() && read.iter().all(is_at_end);
+        let with_end = |(topic, partition): (Arc<str>, i32)| {
+            let end = *ends.get(&topic)?.get(&partition)?;
+            Some((topic, partition, end))
+        };
+        self.unfinished = read.into_iter().filter_map(with_end).collect();
+        self.next_full_check = Instant::now() + FULL_CHECK_INTERVAL;
         Ok(())
     }
 

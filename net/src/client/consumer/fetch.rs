@@ -338,7 +338,7 @@ impl Fetches {
             return self.refused(config, assigned, data.error_code).map(|()| None);
         }
         self.backoff = Backoff::new(self.first_backoff_ms);
-        self.outages.end(|name, index| index == partition && *name == *topic);
+        self.outages.served(&topic, partition);
         assigned.saw_high_watermark(data.high_watermark);
         let aborted = data.aborted_transactions.map_or_else(Vec::new, |list| {
             list.iter().map(|it| (it.producer_id, it.first_offset)).collect()

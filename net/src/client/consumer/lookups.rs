@@ -160,7 +160,7 @@ impl Consumer {
     }
 
     fn take_offset(&mut self, topic: &str, partition: i32, offset: i64) -> Result<()> {
-        self.fetches.outages.end(|name, index| index == partition && name == topic);
+        self.fetches.outages.served(topic, partition);
         let position = self.positions.get(topic, partition).map(|it| it.after_lookup(offset));
         self.positions.seek(topic, partition, position.unwrap_or(Position::Unset))
     }

@@ -200,6 +200,14 @@ impl Consumer {
         let deadline = self.links.deadline();
         self.find_positions(deadline)?;
         self.wait_for_position(topic, partition)?;
+        self.known_position(topic, partition)
+    }
+
+    /// As [`Consumer::position`], without a request to a broker.
+    ///
+    /// # Errors
+    /// `Invalid` if the partition is not assigned, or its position is not known yet.
+    pub fn known_position(&self, topic: &str, partition: i32) -> Result<i64> {
         if let Some(record) =
             self.ready.iter().find(|it| &*it.topic == topic && it.partition == partition)
         {

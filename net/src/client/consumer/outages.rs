@@ -41,12 +41,16 @@ impl Outages {
         self.since.contains_key(key)
     }
 
+    /// Forgets a partition that is served.
+    pub fn served(&mut self, topic: &str, partition: i32) {
+        if !self.since.is_empty() {
+            self.since.remove(&(topic.into(), partition));
+            self.is_told &= !self.since.is_empty();
+        }
+    }
+
     /// Forgets the partitions that are served, or nobody's concern any more.
     pub fn end(&mut self, is_over: impl Fn(&str, i32) -> bool) {
-        // Of every partition of every answer: there is nearly always nothing to forget.
-        if self.since.is_empty() {
-            return;
-        }
         self.since.retain(|(topic, partition), _| !is_over(topic, *partition));
         self.is_told &= !self.since.is_empty();
     }

@@ -3,7 +3,7 @@
 //! Two offsets per partition: the next one to hand out, and the next one to fetch, which is ahead
 //! of it while fetched batches wait.
 
-use std::sync::Arc;
+use std::{collections::{BTreeMap, HashSet}, sync::Arc};
 
 use crate::client::{
     admin::OffsetSpec,
@@ -90,17 +90,25 @@ impl Assigned {
 /// All assigned partitions.
 #[derive(Debug, Default)]
 pub struct Positions {
-    assigned: Vec<Assigned>,
+    /// By rank, which is the order of fetching.
+    assigned: BTreeMap<u64, Assigned>,
+    /// The rank of each partition, by topic and index.
+    ranks: BTreeMap<Arc<str>, BTreeMap<i32, u64>>,
+    last_rank: u64,
 }
 
 impl Positions {
     /// Keeps what stays, drops what goes, adds what is new at `start`.
     pub fn assign(&mut self, partitions: &[(&str, i32)], start: Position) {
-        self.assigned.retain(|it| partitions.contains(&(&*it.topic, it.partition)));
+        let wanted: HashSet<_> = partitions.iter().copied().collect();
+        self.retain(|it| wanted.contains(&(&*it.topic, it.partition)));
         for &(topic, partition) in partitions {
             if !self.contains(topic, partition) {
-                self.assigned.push(Assigned {
-                    topic: topic.into(),
+                let topic: Arc<str> = topic.into();
+                self.last_rank += 1;
+                self.ranks.entry(topic.clone()).or_default().insert(partition, self.last_rank);
+                self.assigned.insert(self.last_rank, Assigned {
+                    topic,
                     partition,
                     position: start,
                     fetch_offset: 0,
@@ -108,6 +116,15 @@ impl Positions {
                 });
             }
         }
+    }
+
+    /// Keeps only the partitions for which `stays` holds.
+    pub fn retain(&mut self, mut stays: impl FnMut(&Assigned) -> bool) {
+        self.assigned.retain(|_, it| stays(it));
+        self.ranks.retain(|_, ranks| {
+            ranks.retain(|_, rank| self.assigned.contains_key(rank));
+            !ranks.is_empty()
+        });
     }
 
     /// Whether a partition is assigned.
@@ -119,30 +136,32 @@ impl Positions {
     /// The assigned partition, if it is one.
     #[must_use]
     pub fn get(&self, topic: &str, partition: i32) -> Option<&Assigned> {
-        self.assigned.iter().find(|it| it.partition == partition && &*it.topic == topic)
+        self.assigned.get(self.ranks.get(topic)?.get(&partition)?)
     }
 
     /// The assigned partition, if it is one.
     pub fn get_mut(&mut self, topic: &str, partition: i32) -> Option<&mut Assigned> {
-        self.assigned.iter_mut().find(|it| it.partition == partition && &*it.topic == topic)
+        self.assigned.get_mut(self.ranks.get(topic)?.get(&partition)?)
     }
 
     /// All of them, to look at.
     pub fn iter(&self) -> impl Iterator<Item = &Assigned> {
-        self.assigned.iter()
+        self.assigned.values()
     }
 
     /// All of them, in the order of fetching.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Assigned> {
-        self.assigned.iter_mut()
+        self.assigned.values_mut()
     }
 
     /// Puts the partition last, so that one that always has data starves no other.
     pub fn move_last(&mut self, topic: &str, partition: i32) {
-        let at =
-            self.assigned.iter().position(|it| it.partition == partition && &*it.topic == topic);
-        if let Some(at) = at {
-            self.assigned[at..].rotate_left(1);
+        if let Some(rank) = self.ranks.get_mut(topic).and_then(|it| it.get_mut(&partition))
+            && let Some(assigned) = self.assigned.remove(rank)
+        {
+            self.last_rank += 1;
+            *rank = self.last_rank;
+            self.assigned.insert(*rank, assigned);
         }
     }
 
@@ -186,7 +205,7 @@ impl Positions {
     /// Partitions that start where the group has read to.
     #[must_use]
     pub fn committed(&self) -> Partitions {
-        let wanted = self.assigned.iter().filter(|it| it.position == Position::Committed);
+        let wanted = self.iter().filter(|it| it.position == Position::Committed);
         wanted.map(|it| (it.topic.clone(), it.partition)).collect()
     }
 
@@ -194,7 +213,7 @@ impl Positions {
     #[must_use]
     pub fn unknown(&self) -> Vec<(Arc<str>, i32, Option<OffsetSpec>)> {
         let lookup = |it: &Assigned| it.lookup().map(|spec| (it.topic.clone(), it.partition, spec));
-        self.assigned.iter().filter_map(lookup).collect()
+        self.iter().filter_map(lookup).collect()
     }
 
     /// The high watermark as last seen.

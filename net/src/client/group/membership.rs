@@ -65,6 +65,8 @@ pub struct Membership {
     may_create_topics: bool,
     /// When the partitions of the group's topics were last looked at.
     refreshed_at: Instant,
+    /// When to check next whether a refresh is due.
+    next_topic_check: Instant,
     is_joining: bool,
     /// Until when joining waits for commits.
     held_until: Instant,
@@ -92,6 +94,7 @@ impl Membership {
             backoff: Backoff::new(first_backoff_ms),
             not_before: Instant::now(),
             may_create_topics,
+            next_topic_check: Instant::now(),
             refreshed_at: Instant::now(),
             is_joining: false,
             held_until: Instant::now(),
@@ -307,9 +310,13 @@ impl Membership {
     /// Where this member leads: looks now and then whether topics have come or grown, and has the
     /// group assign anew if so.
     pub fn watch_topics(&mut self, links: &mut Links) {
-        if self.member.need() != Need::Nothing {
+        /// The check visits every topic, which is too much work for each poll.
+        const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+        let now = Instant::now();
+        if self.member.need() != Need::Nothing || now < self.next_topic_check {
             return;
         }
+        self.next_topic_check = now + CHECK_INTERVAL;
         let topics = self.member.topics_to_assign();
         let known = &links.cluster().topics;
         let is_one_missing = topics
