@@ -44,3 +44,24 @@ fn a_slow_reader_does_not_lose_its_read_ahead() {
     let bytes = store.traffic().part_bytes;
     assert!(bytes <= 41 * RECORD_BYTES, "{bytes} bytes");
 }
+
+#[test]
+#[ignore = "long: an abandoned block keeps its memory for 10 s"]
+fn a_reader_gets_the_memory_of_an_abandoned_block_that_is_ahead_of_it() {
+    let bucket = Directory::new();
+    let broker = start(&bucket.settings(), &[]);
+    let at = broker.address();
+    create(at, &[("max.message.bytes", "50000000"), ("segment.bytes", "50000000")]);
+    // The default memory for downloads holds one of these, and none as read-ahead.
+    let large = batch((-1, -1), &[("key", &"x".repeat(45_000_000))]);
+    for offset in 0..3 {
+        assert_eq!(produce(at, TOPIC, (-1, 100_000), &large), Ok(offset));
+    }
+    wait_until_at_least(at, EARLIEST_LOCAL, 2);
+    // This leaves both indexes in memory.
+    assert!(fetch(at, 1, 100_000).1 > 0);
+    assert!(fetch(at, 0, 100_000).1 > 0);
+    // A reader asks for the second block, and leaves before it has arrived.
+    assert_eq!(fetch(at, 1, 0).1, 0);
+    assert!(fetch(at, 0, 40_000).1 > 0, "the reader is stalled");
+}

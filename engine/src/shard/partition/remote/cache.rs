@@ -81,10 +81,13 @@ impl<T: Clone> Cache<T> {
     }
 
     /// Looks an entry up, and raises it to `priority`. Retries do not keep a corrupt one alive.
+    ///
+    /// Read-ahead does not renew another reader's hold on an entry. That reader may have left, and
+    /// the one that reads ahead may be waiting for this very memory.
     pub(super) fn get(&mut self, key: &Key, priority: Priority, now_ns: u64) -> Option<Content<T>> {
         let entry = self.entries.get_mut(key)?;
-        if !matches!(entry.content, Content::Corrupt) {
-            (entry.priority, entry.used_ns) = (entry.priority.max(priority), now_ns);
+        if !matches!(entry.content, Content::Corrupt) && priority >= entry.priority {
+            (entry.priority, entry.used_ns) = (priority, now_ns);
         }
         Some(entry.content.clone())
     }
@@ -210,6 +213,21 @@ mod tests {
         cache.expire(12_000_000_000);
         assert_eq!(cache.used_bytes(), UNIT, "nothing needs its place");
         assert!(cache.admit(key(1), UNIT, Awaited, 12_000_000_000));
+    }
+
+    #[test]
+    fn read_ahead_does_not_keep_an_abandoned_block() {
+        const LATER_NS: u64 = 12_000_000_000;
+        for abandoned in [Begun, Awaited] {
+            let mut cache = Cache::default();
+            cache.set_budget(UNIT, 100);
+            assert!(cache.admit(key(1), UNIT, Awaited, 0));
+            cache.finish(&key(1), Some(Content::Ready(())), 0);
+            cache.lower(&key(1), abandoned);
+            assert!(cache.get(&key(1), Expected, LATER_NS).is_some());
+            cache.expire(LATER_NS);
+            assert!(cache.admit(key(0), UNIT, Awaited, LATER_NS), "{abandoned:?}");
+        }
     }
 
     #[test]
