@@ -127,7 +127,7 @@ pub(super) const OWN: &[Definition] = &[
         "The most series of clients' own metrics on this node. Further ones are dropped."),
     row("millrace.metrics.max.groups", Rule::Integer(Int, 0, 100_000), Some("1000"),
         "The most pairs of a group and a topic that have their own lag series on this node. Those \
-         with the least lag are added up as `(other)`."),
+         in use come first, and the rest are added up as `(other)`."),
     row("millrace.metrics.max.partitions", Rule::Integer(Int, 0, 100_000), Some("1000"),
         "The most partitions that have their own series with `millrace.metrics.jmx.names`. The \
          rest are added up as `(other)`."),

@@ -6,7 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millrace_engine::types::lean::LeanCollect;
+
 use super::{
+    admin::OffsetSpec,
     config::{ClientConfig, ConsumerConfig, OffsetReset},
     consumer::Consumer,
     error::Result,
@@ -17,11 +20,14 @@ use super::{
 /// Most bytes of a partition at a time: the first batch is enough, and comes whole.
 const FETCH_BYTES: i32 = 4 << 10;
 
-/// How long a poll waits, and a broker holds a fetch that finds nothing.
+/// How long a broker holds a fetch that finds nothing.
 const WAIT_MS: u16 = 100;
 
 /// An offset or a timestamp for each partition.
 pub type ByPartition = BTreeMap<(Arc<str>, i32), i64>;
+
+/// The timestamp of each partition's next record, or `None` if no record is left.
+type NextRecords = BTreeMap<(Arc<str>, i32), Option<i64>>;
 
 /// Fetches single records for their timestamps.
 pub struct TimestampReader {
@@ -56,35 +62,35 @@ impl TimestampReader {
         Consumer::connect_through(links, config).map(|consumer| Self { consumer })
     }
 
-    /// The timestamp in ms of the first record at or after each of `offsets`. A partition whose
-    /// record does not arrive within `timeout` has no entry.
+    /// The timestamp in ms of the first record at or after each of `offsets`. A partition has no
+    /// entry if it has no such record, or if that does not arrive within `timeout`.
     ///
     /// # Errors
     /// As [`Consumer::poll`].
-    pub fn read(&mut self, mut offsets: ByPartition, timeout: Duration) -> Result<ByPartition> {
-        self.assign(&offsets);
-        for ((topic, partition), offset) in &offsets {
-            self.consumer.seek(topic, *partition, *offset)?;
-        }
-        let (deadline, mut timestamps) = (Instant::now() + timeout, ByPartition::new());
-        while !offsets.is_empty() && Instant::now() < deadline {
-            let left = offsets.len();
-            self.consumer.poll_each(Duration::from_millis(WAIT_MS.into()), &mut |record| {
-                let key = (Arc::from(record.topic), record.partition);
-                if offsets.remove(&key).is_some() {
-                    timestamps.insert(key, record.timestamp_ms);
-                }
-            })?;
-            if offsets.len() < left {
-                self.assign(&offsets);
-            }
-        }
-        self.consumer.assign(&[]);
-        Ok(timestamps)
+    pub fn read(&mut self, offsets: ByPartition, timeout: Duration) -> Result<ByPartition> {
+        let partitions = offsets.keys().cloned().collect();
+        // The ends only shorten the wait. The fetch reports an error that matters.
+        let ends = self.consumer.try_offsets(&partitions, OffsetSpec::Latest).unwrap_or_default();
+        let ends = ends.into_iter().filter_map(|(key, end)| Some((key, end.ok()?.offset)));
+        let found = self.read_before(&offsets, &ends.collect_map(), timeout)?;
+        Ok(found.into_iter().filter_map(|(key, it)| Some((key, it?))).collect_map())
     }
 
-    fn assign(&mut self, offsets: &ByPartition) {
+    /// As [`TimestampReader::read`], with known high watermarks. An entry is `None` if only
+    /// transaction markers or deleted records lie before the partition's end.
+    pub(crate) fn read_before(
+        &mut self,
+        offsets: &ByPartition,
+        ends: &ByPartition,
+        timeout: Duration,
+    ) -> Result<NextRecords> {
         let partitions: Vec<_> = offsets.keys().map(|(topic, index)| (&**topic, *index)).collect();
         self.consumer.assign(&partitions);
+        for ((topic, partition), offset) in offsets {
+            self.consumer.seek(topic, *partition, *offset)?;
+        }
+        let found = self.consumer.first_timestamps(ends, Instant::now() + timeout);
+        self.consumer.assign(&[]);
+        found
     }
 }

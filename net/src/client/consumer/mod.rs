@@ -8,6 +8,7 @@
 
 mod decode;
 mod fetch;
+mod first_records;
 mod group;
 mod lookups;
 mod outages;

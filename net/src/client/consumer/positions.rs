@@ -3,7 +3,10 @@
 //! Two offsets per partition: the next one to hand out, and the next one to fetch, which is ahead
 //! of it while fetched batches wait.
 
-use std::{collections::{BTreeMap, HashSet}, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+};
 
 use crate::client::{
     admin::OffsetSpec,
@@ -47,6 +50,12 @@ impl Assigned {
     #[must_use]
     pub fn is_known(&self) -> bool {
         matches!(self.position, Position::At(_))
+    }
+
+    /// Whether all records before `end` have been fetched.
+    #[must_use]
+    pub fn has_fetched(&self, end: i64) -> bool {
+        self.is_known() && self.fetch_offset >= end
     }
 
     /// The lookup that its position needs next, if any. The inner `None` stands for that of
@@ -107,13 +116,16 @@ impl Positions {
                 let topic: Arc<str> = topic.into();
                 self.last_rank += 1;
                 self.ranks.entry(topic.clone()).or_default().insert(partition, self.last_rank);
-                self.assigned.insert(self.last_rank, Assigned {
-                    topic,
-                    partition,
-                    position: start,
-                    fetch_offset: 0,
-                    high_watermark: -1,
-                });
+                self.assigned.insert(
+                    self.last_rank,
+                    Assigned {
+                        topic,
+                        partition,
+                        position: start,
+                        fetch_offset: 0,
+                        high_watermark: -1,
+                    },
+                );
             }
         }
     }

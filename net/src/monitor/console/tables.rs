@@ -155,7 +155,7 @@ pub(super) fn groups(view: &View<'_>, viewer: Option<&Viewer>, filter: &str, pag
     let is_shown =
         |it: &&GroupLag| it.id.contains(filter) && sees(viewer, ResourceType::Group, &it.id);
     let is_visible = |it: &&TopicLag| sees(viewer, ResourceType::Topic, &it.topic);
-    let rows = measurement.groups.iter().filter(is_shown);
+    let rows = measurement.groups.iter().map(|it| &**it).filter(is_shown);
     let mut rows: Vec<(_, Vec<_>)> =
         rows.map(|it| (it, it.topics.iter().filter(is_visible).collect())).collect();
     let records = |lags: &[&TopicLag]| lags.iter().map(|it| it.records).sum::<u64>();

@@ -1,90 +1,58 @@
-//! One measurement of lag: committed offsets against high watermarks, and unread records' ages.
+//! Chooses the groups of each measurement.
 //!
-//! An age needs a fetch, so only some partitions of each group and topic are sampled: first those
-//! whose offset has not moved, then those with the most lag. A timestamp is kept while an offset
-//! stays, so a stopped group costs no further reads.
+//! Groups that are in use are measured every time. The others share a fixed budget, so that any
+//! number of abandoned groups delays no measurement.
 
 use std::{
     cmp::Reverse,
-    collections::HashMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
+    sync::{Arc, atomic::AtomicBool},
+    time::{Duration, Instant},
 };
 
-use millrace_engine::types::lean::LeanCollect;
+use millrace_engine::types::lean::LeanSort;
 
-use super::super::{own_client::OwnClient, wall_ms};
-use crate::{
-    client::{
-        admin::{Admin, GroupKind, GroupListing, GroupProgress, OffsetSpec},
-        error::Result,
-        group::Partitions,
-        lag::{ByPartition, TimestampReader},
-        links::Links,
-    },
-    limits::{LAG_CALL_TIMEOUT_MS, LAG_EXTRA_LOOKUPS, LAG_PAUSE_PER_CALL, LAG_PAUSE_PER_OFFSET},
+use super::{
+    super::own_client::OwnClient,
+    ages::Sampler,
+    group::{GroupLag, Tracked},
+    links,
+    round::Round,
 };
-
-/// Partitions of one ListOffsets request, which stays below 1 MiB with the longest topic names.
-const PARTITIONS_PER_REQUEST: usize = 3_000;
+use crate::client::{
+    admin::{Admin, GroupListing},
+    error::Result,
+};
 
 /// The checkpoints of `millrace mirror`, which stay behind for ever after a cut-over.
 const MIRROR_GROUP: &str = "__millrace_mirror";
 
-/// How long the records of one group and topic may take to arrive.
-const FETCH_TIMEOUT: Duration = Duration::from_millis(LAG_CALL_TIMEOUT_MS);
+/// The unused groups that are measured between two checks of the budget.
+const GROUPS_PER_STEP: usize = 16;
 
-pub(in crate::monitor) struct GroupLag {
-    pub(in crate::monitor) id: String,
-    pub(in crate::monitor) kind: GroupKind,
-    pub(in crate::monitor) state: String,
-    /// `None` if the group could not be described.
-    pub(in crate::monitor) members: Option<usize>,
-    pub(in crate::monitor) topics: Vec<TopicLag>,
-    /// Whether it is a share group that waits for an operator.
-    pub(in crate::monitor) is_stalled: bool,
-}
-
-pub(in crate::monitor) struct TopicLag {
-    pub(in crate::monitor) topic: Arc<str>,
-    /// The sum over the partitions that have a committed offset and a leader.
-    pub(in crate::monitor) records: u64,
-    /// The age of the oldest unread record that was sampled; `None` if none could be read.
-    pub(in crate::monitor) seconds: Option<f64>,
-}
-
-/// A topic, a partition and a committed offset below its high watermark.
-type Position = (Arc<str>, i32, i64);
-
-/// Positions, each with the timestamp of its record if that has been read.
-type Timestamps = HashMap<Position, Option<i64>>;
+/// The time after which a pass over unused groups ends, whatever is left of its budget.
+const PASS_TIME_MAX: Duration = Duration::from_millis(500);
 
 pub(super) struct Measurer {
     client: OwnClient,
     admin: Option<Admin>,
-    reader: Option<TimestampReader>,
-    /// Those of the last measurement, and of the one in progress.
-    earlier: Timestamps,
-    current: Timestamps,
-    /// What is left of [`LAG_EXTRA_LOOKUPS`].
-    extra_lookups: usize,
-    /// The pause that the work of this measurement calls for.
-    cost: Duration,
+    sampler: Sampler,
+    /// Sorted by ID.
+    groups: Vec<Tracked>,
+    /// For the groups that were active last. Their consumers may have crashed.
+    recent: Budget,
+    /// For all other unused groups, in turn.
+    rotating: Budget,
 }
 
 impl Measurer {
-    pub(super) fn new(client: &OwnClient) -> Self {
+    pub(super) fn new(client: &OwnClient, interval: Duration) -> Self {
         Self {
             client: client.clone(),
             admin: None,
-            reader: None,
-            earlier: Timestamps::new(),
-            current: Timestamps::new(),
-            extra_lookups: 0,
-            cost: Duration::ZERO,
+            sampler: Sampler::new(client),
+            groups: Vec::new(),
+            recent: Budget::new(interval / 2),
+            rotating: Budget::new(interval / 2),
         }
     }
 
@@ -93,113 +61,66 @@ impl Measurer {
         &mut self,
         is_wanted: impl Fn(&str) -> bool,
         must_stop: &AtomicBool,
-    ) -> Result<(Vec<GroupLag>, Duration)> {
-        (self.extra_lookups, self.cost) = (LAG_EXTRA_LOOKUPS, Duration::ZERO);
-        let goes_on = || !must_stop.load(Ordering::Acquire);
+    ) -> Result<(Vec<Arc<GroupLag>>, Duration)> {
         // After a failure, the next measurement connects again.
         let mut admin =
             self.admin.take().map_or_else(|| Admin::connect_through(links(&self.client)), Ok)?;
-        let mut groups: Vec<(GroupLag, GroupProgress)> = Vec::new();
-        for listing in admin.list_groups()? {
-            if goes_on() && listing.group_id != MIRROR_GROUP && is_wanted(&listing.group_id) {
-                self.cost += LAG_PAUSE_PER_CALL;
-                groups.extend(describe(&mut admin, listing)?);
-            }
-        }
-        let partitions = groups.iter().flat_map(|(_, it)| it.offsets().keys().cloned()).collect();
-        let ends = high_watermarks(&mut admin, partitions)?;
+        let (mut listed, now) = (admin.list_groups()?, Instant::now());
+        listed.retain(|it| it.group_id != MIRROR_GROUP && is_wanted(&it.group_id));
+        self.track(listed, now);
+
+        let mut round = Round::new(&mut admin, &mut self.sampler, must_stop, now);
+        let (mut in_use, mut unused): (Vec<_>, Vec<_>) =
+            self.groups.iter_mut().partition(|it| it.is_in_use(now));
+        let pause = round.measure(&mut in_use)?;
+        unused.lean_sort_by_key(|it| (it.measured_at().is_some(), Reverse(it.active_at())));
+        let new_count = unused.partition_point(|it| it.measured_at().is_none());
+        let (new, known) = unused.split_at_mut(new_count);
+        Budget::new(Duration::MAX).spend(&mut round, new)?;
+        let recent_count = self.recent.spend(&mut round, known)?;
+        let rest = &mut known[recent_count..];
+        rest.lean_sort_by_key(|it| it.measured_at());
+        self.rotating.spend(&mut round, rest)?;
+
         self.admin = Some(admin);
-        for (group, progress) in groups.iter_mut().take_while(|_| goes_on()) {
-            group.topics = self.topics(progress, &ends);
-        }
-        self.earlier = std::mem::take(&mut self.current);
-        Ok((groups.into_iter().map(|(group, _)| group).collect(), self.cost))
+        Ok((self.groups.iter().filter_map(Tracked::lag).collect(), pause))
     }
 
-    fn topics(&mut self, progress: &GroupProgress, ends: &ByPartition) -> Vec<TopicLag> {
-        let mut lags: Vec<(Position, u64)> = Vec::new();
-        for (key, committed) in progress.offsets() {
-            self.cost += LAG_PAUSE_PER_OFFSET;
-            if let Some(lag) = progress.lag(key, ends.get(key).copied()) {
-                lags.push(((key.0.clone(), key.1, committed.offset), lag.unsigned_abs()));
+    /// Adds the new groups of `listed`, which is sorted by ID, and forgets those that it lacks.
+    fn track(&mut self, listed: Vec<GroupListing>, now: Instant) {
+        let mut earlier = std::mem::take(&mut self.groups).into_iter().peekable();
+        self.groups.extend(listed.into_iter().map(|listing| {
+            while earlier.next_if(|it| it.listing().group_id < listing.group_id).is_some() {}
+            match earlier.next_if(|it| it.listing().group_id == listing.group_id) {
+                Some(group) => group.relisted(listing),
+                None => Tracked::new(listing, now),
             }
-        }
-        let by_topic = lags.chunk_by(|(one, _), (other, _)| one.0 == other.0);
-        by_topic.map(|lags| self.topic(lags)).collect()
+        }));
+    }
+}
+
+/// The cost that a pass may have in each measurement. An excess counts against the next ones.
+struct Budget {
+    limit: Duration,
+    spent: Duration,
+}
+
+impl Budget {
+    fn new(limit: Duration) -> Self {
+        Self { limit, spent: Duration::ZERO }
     }
 
-    /// `lags` are those of one topic, and not empty.
-    fn topic(&mut self, lags: &[(Position, u64)]) -> TopicLag {
-        let behind: Vec<_> = lags.iter().filter(|(_, lag)| *lag > 0).collect();
-        let mut unknown = Vec::new();
-        for (position, lag) in &behind {
-            let earlier = self.earlier.get(position).copied();
-            if self.current.entry(position.clone()).or_insert(earlier.flatten()).is_none() {
-                unknown.push((earlier.is_none(), Reverse(*lag), position));
+    /// Measures the first of `groups`, and returns how many.
+    fn spend(&mut self, round: &mut Round<'_>, groups: &mut [&mut Tracked]) -> Result<usize> {
+        self.spent = self.spent.saturating_sub(self.limit);
+        let (start, mut count) = (Instant::now(), 0);
+        for some in groups.chunks_mut(GROUPS_PER_STEP) {
+            if self.spent >= self.limit || start.elapsed() >= PASS_TIME_MAX {
+                break;
             }
+            self.spent += round.measure(some)?;
+            count += some.len();
         }
-        unknown.sort_unstable();
-        // Each topic takes a part of the rest, so that later ones get some too.
-        unknown.truncate(1 + self.extra_lookups / 4);
-        self.extra_lookups -= unknown.len().saturating_sub(1);
-        self.look_up(&unknown.into_iter().map(|(_, _, position)| position).collect::<Vec<_>>());
-        let oldest_ms = behind.iter().filter_map(|(at, _)| *self.current.get(at)?);
-        // A record without a timestamp has -1.
-        let oldest_ms = oldest_ms.filter(|timestamp_ms| *timestamp_ms >= 0).min();
-        let age = oldest_ms.map(|oldest_ms| (wall_ms() - oldest_ms).max(0) as f64 / 1e3);
-        TopicLag {
-            topic: lags[0].0.0.clone(),
-            records: behind.iter().map(|(_, lag)| lag).sum(),
-            seconds: if behind.is_empty() { Some(0.0) } else { age },
-        }
+        Ok(count)
     }
-
-    /// Reads the timestamps at `positions`. They stay unknown if that fails.
-    fn look_up(&mut self, positions: &[&Position]) {
-        if positions.is_empty() {
-            return;
-        }
-        let connect = || TimestampReader::connect_through(links(&self.client)).ok();
-        let Some(mut reader) = self.reader.take().or_else(connect) else { return };
-        let offsets = positions.iter().map(|(topic, index, at)| ((topic.clone(), *index), *at));
-        let Ok(found) = reader.read(offsets.collect_map(), FETCH_TIMEOUT) else { return };
-        self.reader = Some(reader);
-        for position in positions {
-            self.cost += LAG_PAUSE_PER_CALL;
-            let timestamp_ms = found.get(&(position.0.clone(), position.1)).copied();
-            self.current.insert((*position).clone(), timestamp_ms);
-        }
-    }
-}
-
-fn links(client: &OwnClient) -> Links {
-    client.links("millrace-lag", LAG_CALL_TIMEOUT_MS)
-}
-
-/// A group without its lag, and its offsets. `None` if the broker refuses this group alone.
-fn describe(admin: &mut Admin, listing: GroupListing) -> Result<Option<(GroupLag, GroupProgress)>> {
-    let kind = listing.kind();
-    let progress = match admin.group_progress(&listing.group_id, kind) {
-        Ok(progress) => progress,
-        Err(error) if error.is_retriable() => return Err(error),
-        Err(_) => return Ok(None),
-    };
-    let members = match listing.state.as_str() {
-        "Empty" => Some(0),
-        _ => {
-            admin.group_details(&listing.group_id, Some(kind)).ok().map(|it| it.group.members.len())
-        }
-    };
-    let GroupListing { group_id: id, state, .. } = listing;
-    let is_stalled = !progress.stalls().is_empty();
-    Ok(Some((GroupLag { id, kind, state, members, topics: Vec::new(), is_stalled }, progress)))
-}
-
-fn high_watermarks(admin: &mut Admin, partitions: Partitions) -> Result<ByPartition> {
-    let mut ends = ByPartition::new();
-    for some in Vec::from_iter(partitions).chunks(PARTITIONS_PER_REQUEST) {
-        let listed = admin.list_offsets_of(&some.iter().cloned().collect(), OffsetSpec::Latest)?;
-        ends.extend(listed.into_iter().filter_map(|(key, end)| Some((key, end.ok()?.offset))));
-    }
-    Ok(ends)
 }

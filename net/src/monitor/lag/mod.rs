@@ -4,7 +4,10 @@
 //! partitions are different nodes. It measures the groups that this node coordinates, and all
 //! groups while a console is open.
 
+mod ages;
+mod group;
 mod measure;
+mod round;
 
 use std::{
     io,
@@ -23,17 +26,20 @@ use millrace_engine::{
     types::{NodeId, PartitionIndex},
 };
 
+pub(super) use self::group::{GroupLag, TopicLag};
 use self::measure::Measurer;
-pub(super) use self::measure::{GroupLag, TopicLag};
 use super::{MetadataWatch, lock, own_client::OwnClient};
-use crate::limits::CONSOLE_WATCH;
+use crate::{
+    client::links::Links,
+    limits::{CONSOLE_WATCH, LAG_CALL_TIMEOUT_MS},
+};
 
 /// A failure is logged after this many in a row. A few are normal during a fail-over.
 const FAILURES_BEFORE_WARNING: u32 = 5;
 
 /// The groups at one time.
 pub(super) struct Measurement {
-    pub(super) groups: Vec<GroupLag>,
+    pub(super) groups: Vec<Arc<GroupLag>>,
     pub(super) time: Instant,
     /// Whether it has the groups of the other nodes too.
     pub(super) is_of_cluster: bool,
@@ -74,7 +80,7 @@ impl LagWatch {
         });
         let (own, (wake, woken)) = (shared.clone(), mpsc::sync_channel(1));
         let interval = Duration::from_millis(interval_ms);
-        let measurer = Measurer::new(client);
+        let measurer = Measurer::new(client, interval);
         let run = move || run(&own, &woken, measurer, interval, &metadata);
         thread::Builder::new().name("lag".to_owned()).spawn(run)?;
         Ok(Self { shared, wake })
@@ -110,6 +116,10 @@ pub(super) fn coordinator(image: &Image, group: &str) -> Option<NodeId> {
     let topic = image.topic(OFFSETS_TOPIC)?;
     let index = partition_of(group, i32::try_from(topic.partitions.len()).ok()?);
     topic.partition(PartitionIndex(index)).map(|state| state.leader)
+}
+
+fn links(client: &OwnClient) -> Links {
+    client.links("millrace-lag", LAG_CALL_TIMEOUT_MS)
 }
 
 fn run(

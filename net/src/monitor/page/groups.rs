@@ -21,13 +21,15 @@ pub(super) fn add(page: &mut Page, view: &View<'_>) {
     let mut pairs: Vec<(&GroupLag, &TopicLag)> = Vec::new();
     if let Some((measurement, image)) = measurement.as_ref().zip(view.image) {
         let is_own = |group: &&GroupLag| coordinator(image, &group.id) == Some(image.node_id());
-        for group in measurement.groups.iter().filter(is_own) {
+        for group in measurement.groups.iter().map(|it| &**it).filter(is_own) {
             pairs.extend(group.topics.iter().map(|topic| (group, topic)));
         }
     }
     // An empty label is the same as none.
     let is_label = |group: &GroupLag| (1..=GROUP_LABEL_BYTES_MAX).contains(&group.id.len());
-    pairs.lean_sort_by_key(|(group, topic)| (!is_label(group), Reverse(topic.records)));
+    pairs.lean_sort_by_key(|(group, topic)| {
+        (!is_label(group), Reverse(group.used_at), Reverse(topic.records))
+    });
     let count = pairs.partition_point(|(group, _)| is_label(group));
     let (named, rest) = pairs.split_at(count.min(view.config.metrics.groups_max));
 

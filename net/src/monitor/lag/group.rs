@@ -1,0 +1,139 @@
+//! What is remembered of a group between measurements, and whether the group is in use.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use super::ages::Samples;
+use crate::client::admin::{GroupKind, GroupListing, GroupProgress};
+
+/// How long a group without members is in use after its offsets were seen to move. Flink, for
+/// example, assigns partitions itself, and commits only at checkpoints.
+const IN_USE_AFTER_COMMIT: Duration = Duration::from_secs(15 * 60);
+
+const EMPTY: &str = "Empty";
+
+pub(in crate::monitor) struct GroupLag {
+    pub(in crate::monitor) id: String,
+    pub(in crate::monitor) kind: GroupKind,
+    pub(in crate::monitor) state: String,
+    /// `None` if the group could not be described.
+    pub(in crate::monitor) members: Option<usize>,
+    pub(in crate::monitor) topics: Vec<TopicLag>,
+    /// Whether it is a share group that waits for an operator.
+    pub(in crate::monitor) is_stalled: bool,
+    /// The start of the last measurement that has found it in use.
+    pub(in crate::monitor) used_at: Option<Instant>,
+}
+
+pub(in crate::monitor) struct TopicLag {
+    pub(in crate::monitor) topic: Arc<str>,
+    /// The sum over the partitions that have a committed offset and a leader.
+    pub(in crate::monitor) records: u64,
+    /// The age of the oldest unread record that was sampled; `None` if none could be read.
+    pub(in crate::monitor) seconds: Option<f64>,
+}
+
+/// A listed group. Each of its times is the start of a measurement.
+pub(super) struct Tracked {
+    listing: GroupListing,
+    /// `None` if the broker refuses to show the group's offsets.
+    lag: Option<Arc<GroupLag>>,
+    samples: Samples,
+    /// The number and the sum of its offsets, if it had no members when they were read.
+    offsets: Option<(usize, i64)>,
+    appeared_at: Instant,
+    measured_at: Option<Instant>,
+    committed_at: Option<Instant>,
+    used_at: Option<Instant>,
+}
+
+impl Tracked {
+    pub(super) fn new(listing: GroupListing, appeared_at: Instant) -> Self {
+        let (lag, samples, offsets, measured_at, committed_at, used_at) = Default::default();
+        let mut group = Self {
+            listing,
+            lag,
+            samples,
+            offsets,
+            appeared_at,
+            measured_at,
+            committed_at,
+            used_at,
+        };
+        group.publish(Some(0), Vec::new(), false);
+        group
+    }
+
+    /// Takes a newer listing. A group whose state has changed is measured as if it were new.
+    pub(super) fn relisted(self, listing: GroupListing) -> Self {
+        let measured_at = self.measured_at.filter(|_| listing == self.listing);
+        Self { listing, measured_at, ..self }
+    }
+
+    pub(super) fn listing(&self) -> &GroupListing {
+        &self.listing
+    }
+
+    pub(super) fn lag(&self) -> Option<Arc<GroupLag>> {
+        self.lag.clone()
+    }
+
+    pub(super) fn samples(&self) -> &Samples {
+        &self.samples
+    }
+
+    pub(super) fn measured_at(&self) -> Option<Instant> {
+        self.measured_at
+    }
+
+    /// When it was last in use, or else when it appeared.
+    pub(super) fn active_at(&self) -> Instant {
+        self.used_at.unwrap_or(self.appeared_at)
+    }
+
+    pub(super) fn has_members(&self) -> bool {
+        self.listing.state != EMPTY
+    }
+
+    pub(super) fn is_in_use(&self, now: Instant) -> bool {
+        self.has_members() || self.committed_at.is_some_and(|at| now - at < IN_USE_AFTER_COMMIT)
+    }
+
+    pub(super) fn note_refusal(&mut self, now: Instant) {
+        (self.lag, self.measured_at) = (None, Some(now));
+    }
+
+    pub(super) fn note_progress(
+        &mut self,
+        progress: &GroupProgress,
+        samples: Samples,
+        now: Instant,
+    ) {
+        let count = progress.offsets().len();
+        let sum = progress.offsets().values().map(|it| it.offset).fold(0, i64::wrapping_add);
+        // Offsets that expire or go with their topic change the count, and are no sign of use.
+        if !self.has_members() && self.offsets.is_some_and(|it| it.0 == count && it.1 != sum) {
+            self.committed_at = Some(now);
+        }
+        self.offsets = (!self.has_members()).then_some((count, sum));
+        (self.samples, self.measured_at) = (samples, Some(now));
+        if self.is_in_use(now) {
+            self.used_at = Some(now);
+        }
+    }
+
+    /// Sets what the metrics and the console show until the group is measured again.
+    pub(super) fn publish(
+        &mut self,
+        members: Option<usize>,
+        topics: Vec<TopicLag>,
+        is_stalled: bool,
+    ) {
+        let (id, state) = (self.listing.group_id.clone(), self.listing.state.clone());
+        let (kind, used_at) = (self.listing.kind(), self.used_at);
+        self.lag =
+            Some(Arc::new(GroupLag { id, kind, state, members, topics, is_stalled, used_at }));
+    }
+}
