@@ -260,6 +260,12 @@ pub const DESCRIBED_AT_ONCE_BYTES: usize = 64 << 10;
 /// Requests about as many resources or topics are answered one at a time.
 pub const DESCRIBED_AT_A_TIME: usize = 64;
 
+/// The partitions, settings or other small entries that a shard adds to a response in one step.
+pub(crate) const ENTRIES_PER_STEP: usize = 500;
+
+/// A response that takes more memory than this is encoded and freed on the compute pool, in bytes.
+pub(crate) const ENCODED_IN_PLACE_BYTES: usize = 256 << 10;
+
 /// DeleteRecords of single partitions that one shard has under way: they go on when their clients
 /// wait no longer.
 pub const DELETING_PER_SHARD: usize = 1024;

@@ -2,21 +2,17 @@
 
 use std::{future::Future, pin::Pin};
 
-use millrace_engine::io::{
-    Spawn,
-    buf::{Chain, Pool},
-    race,
-};
+use millrace_engine::io::{buf::Chain, race};
 
 use super::{
     Broker, Peer, Permission,
     authorize::{self, Rule},
-    shared::{call::Call, semaphore::Permit},
+    shared::{call::Call, semaphore::Permit, wide_responses::encode_on_pool},
 };
 use crate::limits;
 use crate::wire::{
     ApiKey, Decode, Encoder, ErrorCodes, Message,
-    typed::{Decoded, REQUEST_BODY_CAP_BYTES, Throttled},
+    typed::{Decoded, REQUEST_BODY_CAP_BYTES, Throttled, Unencoded},
 };
 
 /// How a request takes its turn in its connection.
@@ -94,7 +90,7 @@ pub(super) async fn typed_call<'a, Q, R, F>(
 ) -> Option<Chain>
 where
     Q: Decode<'a> + Decoded + Rule<R>,
-    R: Message + Throttled + ErrorCodes,
+    R: Message + Throttled + ErrorCodes + Unencoded + Send + 'static,
     F: Future<Output = R>,
 {
     let (mut request, _permit) = decode(&call, factor).await?;
@@ -103,38 +99,15 @@ where
         Err(denial) => return encode(&call, *denial),
     };
     let response = handler(call.broker, call.peer, call.header.version, request).await;
-    encode(&call, admitted.complete(&call, response))
-}
-
-/// As [`typed_call`], for a response that lists a whole table. If `is_long` says so, the compute
-/// pool encodes and frees it.
-pub(super) async fn listing_call<'a, Q, R, F>(
-    call: Call<'a>,
-    factor: usize,
-    handler: impl FnOnce(&'a Broker, &'a Peer, i16, Q) -> F,
-    is_long: fn(&R) -> bool,
-) -> Option<Chain>
-where
-    Q: Decode<'a> + Decoded + Rule<R>,
-    R: Message + Throttled + ErrorCodes + Send + 'static,
-    F: Future<Output = R>,
-{
-    let (mut request, _permit) = decode(&call, factor).await?;
-    let (version, correlation_id) = (call.header.version, call.header.correlation_id);
-    let mut response = match authorize::screen(&call, &mut request) {
-        Ok(admitted) => {
-            admitted.complete(&call, handler(call.broker, call.peer, version, request).await)
-        }
-        Err(denial) => *denial,
-    };
-    if !is_long(&response) {
+    let mut response = admitted.complete(&call, response);
+    let Some(_memory) = call.broker.wide_responses.admit_to_pool(response.unencoded_bytes()) else {
         return encode(&call, response);
-    }
-    account(&call, &mut response);
-    let work = move || {
-        Encoder::for_answers(Pool::new(0)).response(version, correlation_id, &response).ok()
     };
-    call.broker.shard.env().run_long(work).await
+    account(&call, &mut response);
+    let (version, correlation_id) = (call.header.version, call.header.correlation_id);
+    let work =
+        move |encoder: &mut Encoder| encoder.response(version, correlation_id, &response).ok();
+    encode_on_pool(call.broker.shard.env(), Box::new(work)).await
 }
 
 /// As [`typed_call`], for a request that may wait for other clients as long as these like. `ask`

@@ -2,8 +2,6 @@
 //! its handler. A row without a permission, or a typed request without an ACL rule, does not
 //! compile.
 
-use millrace_engine::limits::LISTED_AT_A_TIME;
-
 use super::{
     Operation::{
         Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read,
@@ -12,7 +10,7 @@ use super::{
     Permission::{Anyone, Authenticated, To},
     Resource::{Cluster, Group, Topic, TransactionalId},
     api,
-    row::{Effect, Kind, Row, converting_call, listing_call, typed_call, waiting_call},
+    row::{Effect, Kind, Row, converting_call, typed_call, waiting_call},
 };
 use crate::wire::typed::{
     share_acknowledge::ShareAcknowledgeRequest, share_fetch::ShareFetchRequest,
@@ -52,20 +50,6 @@ macro_rules! offsets_row {
                     $handler(broker, writer, version, request)
                 }))
             },
-        }
-    };
-}
-
-/// As `typed_row`, for a response that lists a whole table in its field `$list`.
-macro_rules! listing_row {
-    ($key:ident, $permission:expr, $factor:literal, $handler:path, $list:ident) => {
-        Row {
-            run: |call| {
-                Box::pin(listing_call(call, $factor, $handler, |it| {
-                    it.$list.len() > LISTED_AT_A_TIME
-                }))
-            },
-            ..typed_row!($key, $permission, Reads, $factor, $handler)
         }
     };
 }
@@ -199,7 +183,7 @@ pub const ROWS: &[Row<ApiId>] = &[
     typed_row!(LeaveGroup, To(Read, Group), Changes, 81, api::groups::leave_group),
     waiting_row!(SyncGroup, To(Read, Group), 69, api::groups::syncing, api::groups::sync_group),
     typed_row!(DescribeGroups, To(Describe, Group), Reads, 65, api::groups::describe_groups),
-    listing_row!(ListGroups, To(Describe, Group), 65, api::groups::list_groups, groups),
+    typed_row!(ListGroups, To(Describe, Group), Reads, 65, api::groups::list_groups),
     mutating_row!(CreateTopics, To(Create, Topic), 69, api::create_topics::create_topics),
     mutating_row!(DeleteTopics, To(Delete, Topic), 65, api::delete_topics::delete_topics),
     typed_row!(DeleteRecords, To(Delete, Topic), Changes, 65, api::delete_records::delete_records),
@@ -370,12 +354,12 @@ pub const ROWS: &[Row<ApiId>] = &[
         65,
         api::transactions::describe_transactions
     ),
-    listing_row!(
+    typed_row!(
         ListTransactions,
         To(Describe, TransactionalId),
+        Reads,
         65,
-        api::transactions::list_transactions,
-        transaction_states
+        api::transactions::list_transactions
     ),
     Row {
         api_key: ApiId::ConsumerGroupHeartbeat,

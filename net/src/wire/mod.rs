@@ -13,6 +13,7 @@ pub mod api_versions;
 pub(crate) mod clocks;
 mod cursor;
 pub(crate) mod election_wait;
+mod encoded_list;
 mod encoder;
 mod endpoint;
 mod error;
@@ -39,6 +40,7 @@ pub mod typed;
 mod versions;
 
 pub use cursor::Cursor;
+pub(crate) use encoded_list::EncodedList;
 pub use encoder::{Encoder, Sink};
 pub use endpoint::{LeaderIdAndEpoch, NodeEndpoint};
 pub use error::{DecodeError, EncodeError};

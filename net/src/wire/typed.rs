@@ -59,6 +59,12 @@ pub trait Throttled {
     fn set_throttle_time_ms(&mut self, throttle_time_ms: i32);
 }
 
+/// A response that is yet to be encoded.
+pub(crate) trait Unencoded {
+    /// The memory of the lists and strings that are left to encode and to free, in bytes.
+    fn unencoded_bytes(&self) -> usize;
+}
+
 /// A request in its decoded form.
 pub trait Decoded {
     /// Memory that its elements take beside the body that its strings point into, in bytes.
@@ -139,7 +145,7 @@ fn decode_error(error: kafka_wire_core::DecodeError) -> DecodeError {
 }
 
 /// `KafkaEncode` as a trait object, so that [`write()`] is compiled once for all messages.
-trait Encodable {
+pub(crate) trait Encodable {
     fn length(&self, version: ApiVersion) -> Result<usize, kafka_wire_core::EncodeError>;
 
     fn append_to(
@@ -174,6 +180,13 @@ fn write<S: Sink>(message: &dyn Encodable, out: &mut S, version: i16) {
         message.append_to(&mut bytes, version).map_err(|error| encode_error(&error))?;
         Ok(bytes.freeze())
     });
+}
+
+/// Encodes a message body or one of its structs.
+pub(super) fn to_bytes(value: &dyn Encodable, version: i16) -> Result<BytesMut, EncodeError> {
+    let mut bytes = BytesMut::new();
+    value.append_to(&mut bytes, ApiVersion::new(version)).map_err(|error| encode_error(&error))?;
+    Ok(bytes)
 }
 
 fn encode_error(error: &kafka_wire_core::EncodeError) -> EncodeError {
@@ -259,6 +272,12 @@ macro_rules! typed_apis {
             }
 
             throttled!($module, $response);
+
+            impl Unencoded for $module::$response {
+                fn unencoded_bytes(&self) -> usize {
+                    self.retained_size().heap_bytes()
+                }
+            }
 
             impl Message for $module::$response {
                 message_api!($key);

@@ -7,17 +7,16 @@ use millrace_engine::{
     config::{
         Entry, EntrySource, GroupSettings, MetricsSubscription, Overrides, TopicConfig, ValueType,
     },
-    io::Spawn,
     meta::check_topic_name,
     types::NodeId,
 };
 
 use super::broker_loggers;
 use crate::{
-    handler::shared::{Broker, Peer, filled},
+    handler::shared::{Broker, Peer, Steps, filled},
     limits::{DESCRIBED_AT_A_TIME, DESCRIBED_BYTES_MAX, MESSAGE_CHARS},
     wire::{
-        ErrorCode,
+        EncodedList, ErrorCode,
         typed::{
             StrBytes,
             describe_configs::{
@@ -42,39 +41,47 @@ pub(in crate::handler) const CLIENT_METRICS: i8 = 16;
 /// Of consumer groups.
 pub(in crate::handler) const GROUP: i8 = 32;
 
+/// The part of a full response that is left for the errors of the resources that do not fit.
+const RESERVED_BYTES: usize = 8 << 20;
+
+/// All settings of a topic are resolved however few are wanted, which counts as this many entries.
+const ENTRIES_PER_RESOURCE: usize = 32;
+
 pub(in crate::handler) async fn describe_configs(
     broker: &Broker,
     _peer: &Peer,
-    _version: i16,
+    version: i16,
     request: DescribeConfigsRequest,
-) -> DescribeConfigsResponse {
+) -> EncodedList<DescribeConfigsResponse> {
     // Without a turn there is no pause either, in which others could begin. The request itself is
     // decoded already: whoever takes both takes this one last.
     let is_long = request.resources.len() >= DESCRIBED_AT_A_TIME;
     let _permit = if is_long { Some(broker.describing.acquire(1).await) } else { None };
-    let mut results = Vec::new();
+    let mut results = EncodedList::new(DescribeConfigsResponse::default(), version);
     let mut seen = HashSet::new();
-    let mut room_bytes = DESCRIBED_BYTES_MAX;
+    let mut steps = Steps::new(broker.shard.env());
     for resource in &request.resources {
         // Each question is answered, those for other settings of the same resource too; the same
         // one again would only make the answer longer.
         let question = (resource.resource_type, &*resource.resource_name);
         if seen.insert((question, resource.configuration_keys.as_deref())) {
-            results.push(describe_resource(broker, &request, resource, &mut room_bytes));
-            if results.len() % DESCRIBED_AT_A_TIME == 0 {
-                broker.shard.env().yield_now().await;
+            let is_full = results.bytes() >= DESCRIBED_BYTES_MAX - RESERVED_BYTES;
+            let result = describe_resource(broker, &request, resource, is_full);
+            results.push(&result, result.error_code);
+            if is_long {
+                steps.count(ENTRIES_PER_RESOURCE + result.configs.len()).await;
             }
         }
     }
-    filled!(DescribeConfigsResponse { results: results })
+    results
 }
 
-/// The settings of one resource, which are taken from the `room_bytes` that the answer may take.
+/// The settings of one resource, or an error if the response `is_full`.
 fn describe_resource(
     broker: &Broker,
     request: &DescribeConfigsRequest,
     resource: &DescribeConfigsResource,
-    room_bytes: &mut usize,
+    is_full: bool,
 ) -> DescribeConfigsResult {
     let mut result = filled!(DescribeConfigsResult {
         resource_type: resource.resource_type,
@@ -84,37 +91,22 @@ fn describe_resource(
     let names = resource.configuration_keys.iter().flatten();
     let names: HashSet<&str> = names.map(|name| &**name).collect();
     let is_wanted = |name: &str| names.is_empty() || names.contains(name);
-    let described = entries_of(broker, resource, &is_wanted).and_then(|entries| {
-        let wanted = entries.iter().filter(|entry| is_wanted(&entry.name));
-        let configs: Vec<_> =
-            wanted.map(|entry| describe(request, resource.resource_type, entry)).collect();
-        let bytes = configs.iter().map(held_bytes).sum::<usize>();
-        let too_much = "The response would be too large; request fewer resources at a time.";
-        let left = room_bytes.checked_sub(bytes);
-        *room_bytes = left.ok_or((ErrorCode::InvalidRequest, too_much.to_owned()))?;
-        Ok(configs)
-    });
-    match described {
-        Ok(configs) => result.configs = configs,
+    let entries = match is_full {
+        true => Err(invalid("The response would be too large; request fewer resources at a time.")),
+        false => entries_of(broker, resource, &is_wanted),
+    };
+    match entries {
+        Ok(entries) => {
+            let wanted = entries.iter().filter(|entry| is_wanted(&entry.name));
+            result.configs =
+                wanted.map(|entry| describe(request, resource.resource_type, entry)).collect();
+        }
         Err((error, text)) => {
             result.error_code = error.code();
             result.error_message = Some(shortened(&text));
         }
     }
     result
-}
-
-/// Memory of one setting in an answer, in bytes, about.
-fn held_bytes(config: &DescribeConfigsResourceResult) -> usize {
-    let value_bytes = |value: &Option<StrBytes>| value.as_ref().map_or(0, |value| value.len());
-    let synonyms = config.synonyms.iter().map(|synonym| {
-        size_of::<DescribeConfigsSynonym>() + synonym.name.len() + value_bytes(&synonym.value)
-    });
-    size_of::<DescribeConfigsResourceResult>()
-        + config.name.len()
-        + value_bytes(&config.value)
-        + value_bytes(&config.documentation)
-        + synonyms.sum::<usize>()
 }
 
 /// A line for the client. It may repeat what the client sent, and older versions of the protocol

@@ -18,7 +18,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::shared::{Broker, Peer, errors::code_of_failure, filled},
+    handler::shared::{Broker, Peer, Steps, errors::code_of_failure, filled},
     wire::typed::describe_log_dirs::{
         DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
         DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -62,7 +62,8 @@ pub(in crate::handler) async fn describe_log_dirs(
                     result.usable_bytes = bytes(space.usable_bytes);
                 }
                 let inside = logs.iter().filter(|log| log.directory == at);
-                result.topics = describe(&image, inside, &wanted);
+                result.topics =
+                    describe(&image, inside, &wanted, Steps::new(broker.shard.env())).await;
             }
             // Its records may still be read, but Kafka tells no more of a failed directory.
             Err(failure) => result.error_code = code_of_failure(failure).code(),
@@ -122,13 +123,15 @@ pub(in crate::handler) fn name_of(directory: &Path) -> String {
 }
 
 /// Those of `logs` that are wanted, by topic. A log whose topic has just been deleted is none.
-fn describe<'a>(
+async fn describe<'a>(
     image: &Image,
     logs: impl Iterator<Item = &'a OpenLog>,
     wanted: &Wanted<'_>,
+    mut steps: Steps<'_>,
 ) -> Vec<DescribeLogDirsTopic> {
     let mut topics = BTreeMap::<&str, Vec<DescribeLogDirsPartition>>::new();
     for log in logs {
+        steps.count(1).await;
         let Some(topic) = image.topic_by_id(log.partition.topic) else { continue };
         let index = log.partition.partition.0;
         if wanted.as_ref().is_some_and(|wanted| !wanted.contains(&(&*topic.name, index))) {

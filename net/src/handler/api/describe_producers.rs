@@ -7,8 +7,8 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::shared::{Broker, Peer, errors::code_of_failure, filled},
-    limits::DESCRIBED_BYTES_MAX,
+    handler::shared::{Broker, Peer, Steps, errors::code_of_failure, filled},
+    limits::{DESCRIBED_BYTES_MAX, ENTRIES_PER_STEP},
     wire::{
         ErrorCode,
         typed::{
@@ -34,16 +34,18 @@ pub(in crate::handler) async fn describe_producers(
     let _turn = broker.describing.acquire(1).await;
     let image = broker.image();
     let mut room_bytes = DESCRIBED_BYTES_MAX;
+    let mut steps = Steps::new(broker.shard.env());
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let known = image.topic(&topic.name).ok_or_else(|| refusal(&topic.name));
         let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
         for index in topic.partition_indexes {
             let found = match &known {
-                Ok(known) => describe(broker, known, index, &mut room_bytes).await,
+                Ok(known) => describe(broker, known, index, &mut room_bytes, &mut steps).await,
                 Err(refused) => Err(refused.clone()),
             };
             partitions.push(answer(index, found));
+            steps.count(1).await;
         }
         topics.push(filled!(TopicResponse { name: topic.name, partitions: partitions }));
     }
@@ -79,6 +81,7 @@ async fn describe(
     topic: &Topic,
     index: i32,
     room_bytes: &mut usize,
+    steps: &mut Steps<'_>,
 ) -> Result<Vec<ProducerState>, Refused> {
     let partition = PartitionIndex(index);
     if topic.partition(partition).is_none() {
@@ -93,7 +96,12 @@ async fn describe(
         return Err((ErrorCode::InvalidRequest, Some(text.into())));
     };
     *room_bytes = left;
-    Ok(producers.iter().map(state).collect())
+    let mut states = Vec::with_capacity(producers.len());
+    for some in producers.chunks(ENTRIES_PER_STEP) {
+        states.extend(some.iter().map(state));
+        steps.count(some.len()).await;
+    }
+    Ok(states)
 }
 
 fn state(producer: &ActiveProducer) -> ProducerState {

@@ -10,7 +10,7 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{
-        Broker, Guard, Operation, Peer, ResourceType,
+        Broker, Guard, Operation, Peer, ResourceType, Steps,
         errors::code_of_refusal,
         filled,
         internal_topics::{is_internal, new_topic},
@@ -49,44 +49,63 @@ pub(in crate::handler) async fn metadata(
     }
     broker.wait_for_election().await;
     let mut image = broker.image();
-    let topics = match wanted(version, &request) {
-        None => {
-            let guard = Guard::new(&image, peer, ApiId::Metadata);
-            let visible = image.topics().filter(|topic| guard.sees_topic(&topic.name));
-            visible.map(|topic| describe(broker, peer, version, topic)).collect::<Vec<_>>()
+    let (mut found, mut steps) = (Vec::new(), Steps::new(broker.shard.env()));
+    if let Some(wanted) = wanted(version, &request) {
+        let may_create = request.allow_auto_topic_creation
+            && broker.settings.auto_create_topics
+            && peer.user() != millrace_engine::config::LAG_USER;
+        for topic in wanted {
+            found.push(find(broker, peer, quota, &mut image, topic, may_create).await);
+            steps.count(1).await;
         }
-        Some(wanted) => {
-            let may_create = request.allow_auto_topic_creation
-                && broker.settings.auto_create_topics
-                && peer.user() != millrace_engine::config::LAG_USER;
-            let mut found = Vec::with_capacity(wanted.len());
-            for topic in wanted {
-                found.push(find(broker, peer, quota, &mut image, topic, may_create).await);
-            }
-            // Not before: a description takes many times as much as the topic that others share,
-            // and counts nowhere while further topics are made.
-            found
-                .into_iter()
-                .map(|found| found.map_or_else(failed, |it| describe(broker, peer, version, &it)))
-                .collect()
+    } else {
+        let guard = Guard::new(&image, peer, ApiId::Metadata);
+        for topic in image.topics() {
+            found.extend(guard.sees_topic(&topic.name).then(|| Ok(topic.clone())));
+            steps.count(1).await;
         }
-    };
+    }
+    respond(broker, peer, version, &request, found).await
+}
+
+/// Describes the topics after all have been created, because descriptions take far more memory.
+async fn respond(
+    broker: &Broker,
+    peer: &Peer,
+    version: i16,
+    request: &MetadataRequest,
+    found: Vec<Result<Arc<Topic>, Missing>>,
+) -> MetadataResponse {
+    // Brokers and leaders come from one image, which may be newer than that of the look-up.
+    let image = broker.image();
     let guard = Guard::new(&image, peer, ApiId::Metadata);
-    let with_operations = |mut topic: MetadataResponseTopic| {
+    let mut response = filled!(MetadataResponse {
+        brokers: brokers(broker, peer, request.topics.as_ref().is_some_and(|it| !it.is_empty())),
+        cluster_id: Some(image.cluster_id().into()),
+        controller_id: broker.controller_id(peer),
+        cluster_authorized_operations: guard
+            .operations(Resource::CLUSTER, request.include_cluster_authorized_operations),
+    });
+    let partitions: usize = found.iter().flatten().map(|it| it.partitions.len()).sum();
+    let _permit = broker.wide_responses.admit_metadata(found.len() + partitions).await;
+    let mut steps = Steps::new(broker.shard.env());
+    response.topics.reserve_exact(found.len());
+    for outcome in found {
+        let mut topic = match outcome {
+            Ok(topic) => {
+                let topic = image.topic_by_id(topic.id).unwrap_or(&topic);
+                describe(broker, &image, peer, version, topic, &mut steps).await
+            }
+            Err(missing) => failed(missing),
+        };
         let is_told = request.include_topic_authorized_operations
             && topic.error_code != ErrorCode::TopicAuthorizationFailed.code();
         let resource = ResourceType::Topic.named(topic.name.as_deref().unwrap_or_default());
         topic.topic_authorized_operations = guard.operations(resource, is_told);
-        topic
-    };
-    filled!(MetadataResponse {
-        brokers: brokers(broker, peer, request.topics.is_some_and(|it| !it.is_empty())),
-        cluster_id: Some(image.cluster_id().into()),
-        controller_id: broker.controller_id(peer),
-        topics: topics.into_iter().map(with_operations).collect(),
-        cluster_authorized_operations: guard
-            .operations(Resource::CLUSTER, request.include_cluster_authorized_operations),
-    })
+        response.topics.push(topic);
+        steps.count(1).await;
+    }
+    response
 }
 
 fn names_an_id(request: &MetadataRequest) -> bool {
@@ -248,20 +267,28 @@ async fn create(
     }
 }
 
-fn describe(broker: &Broker, peer: &Peer, version: i16, topic: &Topic) -> MetadataResponseTopic {
+async fn describe(
+    broker: &Broker,
+    image: &Image,
+    peer: &Peer,
+    version: i16,
+    topic: &Topic,
+    steps: &mut Steps<'_>,
+) -> MetadataResponseTopic {
     if broker.has_stale_metadata() {
         return failed((Wanted::Name(topic.name.to_string()), ErrorCode::LeaderNotAvailable));
     }
-    let image = broker.image();
-    let partitions = (0..).zip(&topic.partitions).map(|(index, state)| {
+    let mut partitions = Vec::with_capacity(topic.partitions.len());
+    for (index, state) in (0..).zip(&topic.partitions) {
         let partition = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };
-        describe_partition(broker, &image, peer, version, partition, state)
-    });
+        partitions.push(describe_partition(broker, image, peer, version, partition, state));
+        steps.count(1).await;
+    }
     filled!(MetadataResponseTopic {
         name: Some((&*topic.name).into()),
         topic_id: uuid(topic.id),
         is_internal: is_internal(&topic.name),
-        partitions: partitions.collect(),
+        partitions: partitions,
     })
 }
 

@@ -5,7 +5,7 @@ use millrace_engine::{
     config::NodeStates,
 };
 
-use super::{Check, Rule, Verdict, adding, message, split};
+use super::{Admitted, Check, Rule, Verdict, adding, message, split};
 use crate::{
     handler::{
         api::{
@@ -15,7 +15,7 @@ use crate::{
         shared::filled,
     },
     wire::{
-        ErrorCode,
+        EncodedList, ErrorCode,
         typed::{
             alter_configs::{
                 AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse,
@@ -99,8 +99,8 @@ fn decide_replacement(check: &Check<'_>, resource: &AlterConfigsResource) -> Res
     if changes_lists { check.guard.require(Operation::Alter, Resource::CLUSTER) } else { Ok(()) }
 }
 
-impl Rule<DescribeConfigsResponse> for DescribeConfigsRequest {
-    fn screen(&mut self, check: &Check<'_>) -> Verdict<DescribeConfigsResponse> {
+impl Rule<EncodedList<DescribeConfigsResponse>> for DescribeConfigsRequest {
+    fn screen(&mut self, check: &Check<'_>) -> Verdict<EncodedList<DescribeConfigsResponse>> {
         let denied = split(
             &mut self.resources,
             |it| decide(check, it.resource_type, &it.resource_name),
@@ -113,7 +113,9 @@ impl Rule<DescribeConfigsResponse> for DescribeConfigsRequest {
                 })
             },
         );
-        Ok(adding(denied, |response| &mut response.results))
+        Ok(Admitted::then(move |_, results: &mut EncodedList<_>| {
+            denied.iter().for_each(|result| results.push(result, result.error_code));
+        }))
     }
 }
 

@@ -6,7 +6,7 @@ use super::{Admitted, Check, Rule, Verdict, split, whole};
 use crate::{
     handler::shared::filled,
     wire::{
-        ErrorCode,
+        EncodedList, ErrorCode,
         typed::{
             add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse},
             add_partitions_to_txn::{
@@ -140,13 +140,9 @@ impl Rule<DescribeTransactionsResponse> for DescribeTransactionsRequest {
     }
 }
 
-impl Rule<ListTransactionsResponse> for ListTransactionsRequest {
-    fn screen(&mut self, _: &Check<'_>) -> Verdict<ListTransactionsResponse> {
-        Ok(Admitted::then(|check, response: &mut ListTransactionsResponse| {
-            response.transaction_states.retain(|state| {
-                let id = ResourceType::TransactionalId.named(&state.transactional_id);
-                check.guard.allows(Operation::Describe, id)
-            });
-        }))
+/// The handler leaves out the IDs that the client may not describe, before it encodes them.
+impl Rule<EncodedList<ListTransactionsResponse>> for ListTransactionsRequest {
+    fn screen(&mut self, _: &Check<'_>) -> Verdict<EncodedList<ListTransactionsResponse>> {
+        Ok(Admitted::WHOLE)
     }
 }

@@ -21,6 +21,7 @@ use super::{
     decode_budget::DecodedRequests, disk_queues::DiskQueues, login_turns::LoginTurns, nodes::Nodes,
     producer_ids::ProducerIds, quota_charge::Throttle, retried_batches::RetriedBatches,
     semaphore::Semaphore, telemetry::ConnectionTelemetry, unrouted_batches::UnroutedBatches,
+    wide_responses::WideResponses,
 };
 use crate::{
     recorder::{Recorder, Refusal},
@@ -60,6 +61,8 @@ pub struct Broker {
     /// One permit for building a large response about settings or groups. Nothing accounts for its
     /// memory until it is encoded.
     pub describing: Semaphore,
+    /// Bounds the wide responses that are being built or encoded.
+    pub(crate) wide_responses: WideResponses,
     /// Limits the partitions on which DeleteRecords runs at a time.
     pub deleting: Semaphore,
     /// The fetch sessions that began on this shard.

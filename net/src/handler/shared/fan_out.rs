@@ -10,7 +10,9 @@ use std::{
 
 use futures_util::{FutureExt, StreamExt, future::LocalBoxFuture, stream};
 
-use crate::limits::{DESCRIBED_AT_A_TIME, GROUPS_ASKED_AT_ONCE, PARTITIONS_ASKED_AT_ONCE};
+use crate::limits::{
+    DESCRIBED_AT_A_TIME, ENTRIES_PER_STEP, GROUPS_ASKED_AT_ONCE, PARTITIONS_ASKED_AT_ONCE,
+};
 
 /// Queries whose types are erased, so that the code that polls them is compiled once. Each query
 /// stores its own result.
@@ -59,7 +61,14 @@ pub(in crate::handler) async fn in_order<A>(
 }
 
 async fn run_in_order(queries: Queries<'_, '_>, at_once: usize) {
-    stream::iter(queries).buffered(at_once).collect().await
+    let mut completions = pin!(stream::iter(queries).buffered(at_once));
+    let mut completed = 0_usize;
+    while completions.next().await.is_some() {
+        completed += 1;
+        if completed.is_multiple_of(ENTRIES_PER_STEP) {
+            pause().await;
+        }
+    }
 }
 
 /// Asks about each of `named`, [`GROUPS_ASKED_AT_ONCE`] at a time, and hands each answer to `take`

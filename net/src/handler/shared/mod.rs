@@ -24,10 +24,12 @@ mod retried_batches;
 pub(super) mod semaphore;
 pub(super) mod telemetry;
 mod unrouted_batches;
+pub(super) mod wide_responses;
 
 pub(super) use self::{
     context::{Broker, Peer},
     permission::{Guard, Operation, ResourceType},
+    wide_responses::Steps,
 };
 
 /// Fills the named fields of a message and leaves the rest at the protocol's defaults.

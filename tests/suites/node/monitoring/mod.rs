@@ -16,6 +16,7 @@ mod queues;
 mod record_cache;
 mod single_node;
 mod tiers;
+mod wide_responses;
 
 use std::{collections::BTreeMap, path::PathBuf};
 

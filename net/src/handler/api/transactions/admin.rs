@@ -6,7 +6,6 @@ use std::collections::{BTreeSet, HashSet};
 use millrace_engine::{
     group::matcher,
     io::{Clock, Spawn},
-    limits::LISTED_AT_A_TIME,
     txn::{
         State, TRANSACTION_STATE_TOPIC,
         call::{Call, Partition, Refusal, Response, Summary},
@@ -16,10 +15,13 @@ use millrace_engine::{
 
 use super::{ask, code_of};
 use crate::{
-    handler::shared::{Broker, Peer, errors::code_of_failure, fan_out::by_topic, filled},
+    handler::shared::{
+        Broker, Guard, Operation, Peer, ResourceType, Steps, errors::code_of_failure,
+        fan_out::by_topic, filled,
+    },
     limits::DESCRIBED_BYTES_MAX,
     wire::{
-        ErrorCode,
+        ApiId, EncodedList, ErrorCode,
         typed::{
             StrBytes,
             describe_transactions::{
@@ -47,7 +49,9 @@ pub(in crate::handler) async fn describe_transactions(
     request: DescribeTransactionsRequest,
 ) -> DescribeTransactionsResponse {
     let (mut states, mut bytes) = (Vec::new(), 0);
+    let mut steps = Steps::new(broker.shard.env());
     for id in request.transactional_ids {
+        steps.count(1).await;
         let outcome = match id.is_empty() || bytes > DESCRIBED_BYTES_MAX {
             true => Err(ErrorCode::InvalidRequest),
             false => ask(broker, &id, Call::Describe(id.as_str().into()))
@@ -90,10 +94,10 @@ fn described(summary: &Summary, partitions: &BTreeSet<Partition>) -> Described {
 
 pub(in crate::handler) async fn list_transactions(
     broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    peer: &Peer,
+    version: i16,
     request: ListTransactionsRequest,
-) -> ListTransactionsResponse {
+) -> EncodedList<ListTransactionsResponse> {
     let is_unknown = |name: &&StrBytes| {
         !State::ALL.map(State::name).iter().chain(&TRANSIENT_STATES).any(|it| *it == name.as_str())
     };
@@ -101,19 +105,19 @@ pub(in crate::handler) async fn list_transactions(
         request.state_filters.iter().filter(is_unknown).cloned().collect_set();
     // One listing at a time holds its memory.
     let _permit = broker.describing.acquire(1).await;
-    match list(broker, &request).await {
-        Ok(states) => filled!(ListTransactionsResponse {
-            unknown_state_filters: unknown.into_iter().collect(),
-            transaction_states: states
-        }),
-        Err(error) => filled!(ListTransactionsResponse { error_code: error.code() }),
-    }
+    let unknown = unknown.into_iter().collect();
+    let head = filled!(ListTransactionsResponse { unknown_state_filters: unknown });
+    list(broker, peer, &request, EncodedList::new(head, version)).await.unwrap_or_else(|error| {
+        EncodedList::new(filled!(ListTransactionsResponse { error_code: error.code() }), version)
+    })
 }
 
 async fn list(
     broker: &Broker,
+    peer: &Peer,
     request: &ListTransactionsRequest,
-) -> Result<Vec<Listed>, ErrorCode> {
+    mut listed: EncodedList<ListTransactionsResponse>,
+) -> Result<EncodedList<ListTransactionsResponse>, ErrorCode> {
     let (env, image) = (broker.shard.env(), broker.image());
     let pattern = request
         .transactional_id_pattern
@@ -130,18 +134,19 @@ async fn list(
     };
     let states: HashSet<_> = request.state_filters.iter().map(StrBytes::as_str).collect();
     let producers: HashSet<_> = request.producer_id_filters.iter().collect();
-    let now_ms = env.wall_ms();
+    let (now_ms, guard) = (env.wall_ms(), Guard::new(&image, peer, ApiId::ListTransactions));
     let is_wanted = |it: &Summary| {
         (states.is_empty() || states.contains(it.state.name()))
             && (producers.is_empty() || producers.contains(&it.producer.id.0))
             && (request.duration_filter < 0
                 || now_ms.saturating_sub(it.started_ms) > request.duration_filter)
             && is_match.as_ref().is_none_or(|is_match| is_match(&it.id))
+            && guard.allows(Operation::Describe, ResourceType::TransactionalId.named(&it.id))
     };
-    let Some(topic) = image.topic(TRANSACTION_STATE_TOPIC) else { return Ok(Vec::new()) };
+    let Some(topic) = image.topic(TRANSACTION_STATE_TOPIC) else { return Ok(listed) };
     let partitions = (0..).map(PartitionIndex).take(topic.partitions.len());
     let coordinators = partitions.map(|partition| TopicPartition { topic: topic.id, partition });
-    let (mut listed, mut bytes) = (Vec::new(), 0);
+    let mut steps = Steps::new(env);
     for coordinator in coordinators.filter(|it| broker.is_asked_about(*it)) {
         let all = match broker.shard.call_transactions(coordinator, Call::List).await {
             Ok(Response::Listed(all)) => all,
@@ -149,26 +154,25 @@ async fn list(
             Ok(_) | Err(Refusal::NotCoordinator) => continue,
             Err(refusal) => return Err(code_of(refusal, true)),
         };
-        for (it, count) in all.into_iter().zip(1_usize..) {
-            if count.is_multiple_of(LISTED_AT_A_TIME) {
-                env.yield_now().await;
+        for it in all {
+            steps.count(1).await;
+            if is_wanted(&it) {
+                listed.push(&listing(&it), ErrorCode::None.code());
             }
-            if !is_wanted(&it) {
-                continue;
+            if listed.bytes() > DESCRIBED_BYTES_MAX {
+                return Err(ErrorCode::InvalidRequest);
             }
-            bytes += size_of::<Listed>() + it.id.len();
-            listed.push(filled!(Listed {
-                transactional_id: (&*it.id).into(),
-                producer_id: it.producer.id.0,
-                transaction_state: it.state.name().into()
-            }));
         }
-        if bytes > DESCRIBED_BYTES_MAX {
-            return Err(ErrorCode::InvalidRequest);
-        }
-        env.yield_now().await;
     }
     Ok(listed)
+}
+
+fn listing(summary: &Summary) -> Listed {
+    filled!(Listed {
+        transactional_id: (&*summary.id).into(),
+        producer_id: summary.producer.id.0,
+        transaction_state: summary.state.name().into()
+    })
 }
 
 /// Coordinators use the peer protocol, so this API only lets an operator abort a transaction.
