@@ -30,6 +30,9 @@ pub(crate) const PRODUCER_STATE_BYTES: usize = 200;
 /// librdkafka retries by default, and Java's client gives up sooner.
 pub(crate) const PRODUCER_RETRY_MS: i64 = 900_000;
 
+/// The most refused batches in one generation of a shard's table, about 40 MB.
+pub(crate) const REFUSED_BATCHES_PER_SHARD_MAX: usize = 500_000;
+
 /// The buckets of a producer map that expiry visits in one turn.
 pub(crate) const PRODUCER_BUCKETS_PER_TURN: usize = 32;
 

@@ -26,7 +26,7 @@ use crate::{
         },
         write::{
             append::{self, AppendError, Appended},
-            checkpoint, close, displaced, flush, seal,
+            checkpoint, close, displaced, flush, producer_expiry, seal,
         },
     },
     types::{LeaderEpoch, Offset, ProducerId},
@@ -75,7 +75,7 @@ impl<E: Env> Log<E> {
             counted_producers: CountedProducers::default(),
         });
         shared.volume.join(&shared);
-        shared.count_producers();
+        producer_expiry::note_growth(&shared);
         let is_needed = must_record(&shared);
         if is_needed || names_other_segment(&shared) {
             // A full disk must not keep the log closed, because retention frees its space.

@@ -2,7 +2,6 @@
 //! The shard decides when they run.
 
 pub(crate) mod delete;
-mod producer_expiry;
 pub(crate) mod retention;
 pub(crate) mod scrub;
 pub(crate) mod set_aside;

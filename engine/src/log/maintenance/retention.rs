@@ -7,7 +7,7 @@
 
 use std::{io, rc::Rc, time::Duration};
 
-use super::{delete, producer_expiry};
+use super::delete;
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env, OpenMode},
@@ -23,7 +23,9 @@ use crate::{
             segment::Segment,
             volume::{Volume, clock_guard::ClockJump},
         },
-        write::{append::roll_segment, checkpoint, displaced, flush, recycle, seal},
+        write::{
+            append::roll_segment, checkpoint, displaced, flush, producer_expiry, recycle, seal,
+        },
     },
     types::Offset,
 };

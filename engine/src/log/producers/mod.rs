@@ -52,6 +52,15 @@ pub(crate) enum SequenceCheck {
     TooManyTransactions,
 }
 
+/// When a producer expires.
+#[derive(Clone, Copy)]
+pub(crate) struct Silence {
+    pub(crate) now_ms: i64,
+    pub(crate) expiration_ms: i64,
+    /// Whether a replayed or copied producer counts as silent since its last timestamp.
+    pub(crate) counts_timestamps: bool,
+}
+
 /// The producers of one log. A copy costs little.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Producers {
@@ -59,6 +68,7 @@ pub(crate) struct Producers {
     transactions: Transactions,
     /// The time, by the broker's clock, as far as it was told.
     now_ms: i64,
+    is_live: bool,
     /// When it was first looked for silent ones.
     looked_ms: Option<i64>,
 }
@@ -144,9 +154,9 @@ impl Producers {
         })
     }
 
-    /// Tells the time at which the next batches come.
-    pub(crate) fn at(&mut self, now_ms: i64) -> &mut Self {
-        self.now_ms = now_ms;
+    /// Tells the time at which the next batches come, and whether their producers just sent them.
+    pub(crate) fn at(&mut self, now_ms: i64, is_live: bool) -> &mut Self {
+        (self.now_ms, self.is_live) = (now_ms, is_live);
         self
     }
 
@@ -197,7 +207,7 @@ impl Producers {
         }
         let producer = self.known.entry(id, || Producer::new(header.producer_epoch));
         producer.last_timestamp_ms = header.max_timestamp_ms;
-        producer.heard_ms = self.now_ms;
+        (producer.heard_ms, producer.is_live) = (self.now_ms, self.is_live);
         (producer, &mut self.transactions)
     }
 
@@ -214,12 +224,16 @@ impl Producers {
         self.known.buckets()
     }
 
-    /// Forgets the producers of these `buckets` that have been silent for `expiration_ms` and have
+    /// Forgets the producers of these `buckets` that have been silent for long enough and have
     /// no open transaction. Those that a startup has found count as silent since the first call.
-    pub(crate) fn expire(&mut self, buckets: Range<usize>, now_ms: i64, expiration_ms: i64) {
+    pub(crate) fn expire(&mut self, buckets: Range<usize>, silence: Silence) {
+        let Silence { now_ms, expiration_ms, counts_timestamps } = silence;
         let looked_ms = *self.looked_ms.get_or_insert(now_ms);
         self.known.retain(buckets, |producer| {
-            let since_ms = if producer.heard_ms > 0 { producer.heard_ms } else { looked_ms };
+            let mut since_ms = if producer.heard_ms > 0 { producer.heard_ms } else { looked_ms };
+            if counts_timestamps && !producer.is_live && producer.last_timestamp_ms > 0 {
+                since_ms = since_ms.min(producer.last_timestamp_ms);
+            }
             producer.transaction_start.is_some() || now_ms.saturating_sub(since_ms) < expiration_ms
         });
     }
@@ -346,10 +360,12 @@ mod tests {
         let mut producers = Producers::default();
         // As a startup finds it.
         producers.remember(&batch(1, 0, 0));
-        producers.at(now_ms).remember(&batch(2, 1, 0));
+        producers.at(now_ms, true).remember(&batch(2, 1, 0));
         producers.remember(&batch(3, 2, i64::MAX));
         for (later_ms, left) in [(0, 3), (DAY_MS - 1, 3), (DAY_MS, 0)] {
-            producers.expire(0..1, now_ms + later_ms, DAY_MS);
+            let now_ms = now_ms + later_ms;
+            producers
+                .expire(0..1, Silence { now_ms, expiration_ms: DAY_MS, counts_timestamps: false });
             assert_eq!(producers.len(), left, "{later_ms} later");
         }
     }

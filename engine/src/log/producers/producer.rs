@@ -41,6 +41,8 @@ pub(crate) struct Producer {
     /// When that batch arrived by the broker's clock, or 0 if that was before startup. Expiry
     /// counts from here, because records can have any timestamp.
     pub(super) heard_ms: i64,
+    /// Whether that batch was new then, and not replayed or copied from a backlog.
+    pub(super) is_live: bool,
     /// How many sequence numbers directly before the oldest of `batches` are known to be stored.
     pub(crate) earlier_sequences: u32,
     batch_count: u8,
@@ -55,6 +57,7 @@ impl Producer {
             transaction_start: None,
             last_timestamp_ms: -1,
             heard_ms: 0,
+            is_live: false,
             earlier_sequences: 0,
             batch_count: 0,
             batches: Default::default(),

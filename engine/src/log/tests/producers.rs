@@ -101,3 +101,23 @@ fn a_restart_with_less_memory_keeps_every_producer_and_refuses_new_ones() {
     assert_eq!(known(&logs), PRODUCERS_PER_LOG + 1);
     assert!(is_refused(&world, &logs[0], 1 << 40));
 }
+
+#[test]
+fn a_copy_of_a_log_does_not_fill_the_memory_with_producers_that_are_long_gone() {
+    for (is_backlog, age_ms) in [(true, PRODUCER_RETRY_MS), (true, 0), (false, PRODUCER_RETRY_MS)] {
+        let world = World::fresh();
+        world.volume.set_producer_state_limit(100 * PRODUCER_STATE_BYTES);
+        let logs = open_logs(&world, 1);
+        logs[0].catch_up_to(Offset(if is_backlog { 300 } else { 0 }));
+        for id in 0..300 {
+            let (mut header, bytes) =
+                batch(&[b"x"], world.sim.env().wall_ms() - age_ms, &options(id));
+            (header.base_offset, header.partition_leader_epoch) = (Offset(id), LeaderEpoch(0));
+            let payload = Slice::copy_of(&bytes[HEADER_BYTES..]).into();
+            logs[0].append_replicated(&header, &payload).expect("a follower takes every batch");
+            world.sim.settle();
+        }
+        let expected = if is_backlog && age_ms > 0 { 0..90 } else { 300..301 };
+        assert!(expected.contains(&known(&logs)), "{is_backlog}, {age_ms}: {}", known(&logs));
+    }
+}

@@ -6,7 +6,7 @@
 
 use std::rc::Rc;
 
-use super::{displaced, journal, periodic_check, recycle, writer};
+use super::{displaced, journal, periodic_check, producer_expiry, recycle, writer};
 use crate::{
     batch::{EndMarker, Header, TimestampType},
     error::{Error, Kind},
@@ -117,7 +117,7 @@ pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>, bytes: usize) {
             journal::free_memory(&shared.volume);
         }
     }
-    shared.count_producers();
+    producer_expiry::note_growth(shared);
     if needs_check {
         periodic_check::enqueue(shared);
     }
@@ -159,7 +159,7 @@ fn try_append<E: Env>(
     if !shared.volume.producer_budget().admits(state.producers.len())
         && state.producers.is_from_new_client(header)
     {
-        let text = "no memory is left for another producer; raise millrace.producer.state.bytes";
+        let text = "the limit on producer state allows no further producer";
         return Err(AppendError::Failed(Error::new(Kind::Full, text)));
     }
     header.base_offset = state.offsets.log_end();
@@ -277,7 +277,8 @@ pub(super) fn store<E: Env>(state: &mut State<E>, header: &Header, payload: &Cha
     segment.add(header, interval);
     segment.age.note_append(now_ms);
     let (segment_end, end) = (segment.end, segment.virtual_end());
-    state.producers.at(now_ms).remember(header);
+    let is_live = header.base_offset >= state.writer.catch_up_end();
+    state.producers.at(now_ms, is_live).remember(header);
     if header.is_control()
         && let Some(marker) = EndMarker::parse(header, &payload.to_vec())
     {

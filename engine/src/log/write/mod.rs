@@ -15,6 +15,7 @@ pub(crate) mod journal;
 pub(crate) mod out_of_space;
 pub(crate) mod periodic_check;
 pub(crate) mod preallocate;
+pub(crate) mod producer_expiry;
 pub(crate) mod recovery_point;
 pub(crate) mod recycle;
 pub(crate) mod replicate;

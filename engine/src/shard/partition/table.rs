@@ -20,7 +20,7 @@ use super::{
 use crate::{
     batch::Header,
     io::Env,
-    limits::{PRODUCER_STATE_BYTES, REFUSED_BATCHES_PER_SHARD},
+    limits::{PRODUCER_STATE_BYTES, REFUSED_BATCHES_PER_SHARD, REFUSED_BATCHES_PER_SHARD_MAX},
     shard::context::Context,
     types::{IdMap, LeaderEpoch, ProducerId, TopicPartition},
 };
@@ -95,7 +95,8 @@ impl<E: Env> Table<E> {
     /// A quarter of the producers that fit into memory may return at once after they have expired.
     fn refusal_capacity(&self) -> usize {
         let limits = self.context.directories().iter().map(|it| it.volume.producer_state_use().1);
-        (limits.max().unwrap_or(0) / PRODUCER_STATE_BYTES / 4).max(REFUSED_BATCHES_PER_SHARD)
+        (limits.max().unwrap_or(0) / PRODUCER_STATE_BYTES / 4)
+            .clamp(REFUSED_BATCHES_PER_SHARD, REFUSED_BATCHES_PER_SHARD_MAX)
     }
 
     /// See [`RefusedBatches::forget`].

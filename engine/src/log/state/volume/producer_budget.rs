@@ -19,7 +19,16 @@ pub(crate) struct ProducerBudget {
 
 /// The producers of one log that the budget has counted.
 #[derive(Default)]
-pub(crate) struct CountedProducers(Cell<usize>);
+pub(crate) struct CountedProducers {
+    now: Cell<usize>,
+    at_last_expiry: Cell<usize>,
+}
+
+impl CountedProducers {
+    pub(crate) fn note_expiry(&self) {
+        self.at_last_expiry.set(self.now.get());
+    }
+}
 
 impl Default for ProducerBudget {
     fn default() -> Self {
@@ -43,7 +52,7 @@ impl ProducerBudget {
 
     /// Notes that a log now knows this many `producers`.
     pub(crate) fn update(&self, log: &CountedProducers, producers: usize) {
-        let before = log.0.replace(producers);
+        let before = log.now.replace(producers);
         assert!(before <= self.pairs.get(), "the sum includes every log");
         self.pairs.set(self.pairs.get() - before + producers);
     }
@@ -57,8 +66,27 @@ impl ProducerBudget {
     /// Whether such a log has reached three quarters of a limit. That is below the level of the
     /// warning, so producers that are long gone raise none.
     pub(crate) fn is_short(&self, producers: usize) -> bool {
+        self.has_used_eighths(producers, 6)
+    }
+
+    pub(crate) fn is_nearly_full(&self, log: &CountedProducers) -> bool {
+        self.has_used_eighths(log.now.get(), 7)
+    }
+
+    /// Whether the caller must expire the producers of a log that has grown by an eighth.
+    pub(crate) fn take_expiry_due(&self, log: &CountedProducers) -> bool {
+        let before = log.at_last_expiry.get();
+        let is_due = log.now.get() > before + before / 8 && self.is_nearly_full(log);
+        if is_due {
+            log.note_expiry();
+        }
+        is_due
+    }
+
+    fn has_used_eighths(&self, producers: usize, eighths: usize) -> bool {
+        assert!(eighths < 8, "expiry begins before producers are refused");
         producers >= PRODUCERS_RESERVED_PER_LOG
-            && (producers >= PRODUCERS_ADMITTED_PER_LOG / 4 * 3
-                || self.used_bytes() >= self.limit_bytes() / 4 * 3)
+            && (producers >= PRODUCERS_ADMITTED_PER_LOG / 8 * eighths
+                || self.used_bytes() >= self.limit_bytes() / 8 * eighths)
     }
 }

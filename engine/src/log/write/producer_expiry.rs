@@ -1,0 +1,48 @@
+//! Forgets the producers of a log that have been silent for `producer.id.expiration.ms`, or for
+//! [`PRODUCER_RETRY_MS`] if memory is short.
+//!
+//! A replay or a copy of a log also meets producers that have expired long ago. Only the timestamps
+//! of their records show that. Clients choose those, so they count only if memory is nearly full.
+
+use std::rc::Rc;
+
+use crate::{
+    io::Env,
+    limits::{PRODUCER_BUCKETS_PER_TURN, PRODUCER_RETRY_MS},
+    log::{producers::Silence, state::Shared},
+};
+
+/// Counts the producers after an append or a recovery. If they are about to fill the memory, it
+/// does not wait for the next retention check.
+pub(crate) fn note_growth<E: Env>(shared: &Rc<Shared<E>>) {
+    shared.count_producers();
+    if shared.volume.producer_budget().take_expiry_due(&shared.counted_producers) {
+        let (log, now_ms) = (shared.clone(), shared.volume.guarded_wall_ms());
+        shared.env.spawn(async move { expire(&log, now_ms).await });
+    }
+}
+
+/// Other tasks run in between if the log has many producers.
+pub(crate) async fn expire<E: Env>(shared: &Shared<E>, now_ms: i64) {
+    let (expiration_ms, mut end) = {
+        let state = shared.state.borrow();
+        let is_short = shared.volume.producer_budget().is_short(state.producers.len());
+        let longest_ms = if is_short { PRODUCER_RETRY_MS } else { i64::MAX };
+        (state.settings.producer_id_expiration_ms.min(longest_ms), state.producers.buckets())
+    };
+    let now_ms = now_ms + shared.volume.clock_jump().accepted_ms(expiration_ms);
+    let counts_timestamps =
+        shared.volume.producer_budget().is_nearly_full(&shared.counted_producers);
+    let silence = Silence { now_ms, expiration_ms, counts_timestamps };
+    loop {
+        // A map that shrinks moves its entries to earlier buckets, so this goes backwards.
+        let start = end.saturating_sub(PRODUCER_BUCKETS_PER_TURN);
+        shared.state.borrow_mut().producers.expire(start..end, silence);
+        shared.count_producers();
+        if start == 0 {
+            return shared.counted_producers.note_expiry();
+        }
+        end = start;
+        shared.env.yield_now().await;
+    }
+}
