@@ -33,7 +33,7 @@ impl<E: Env> Coordinators<E> {
         let name = partition.map(|it| shard.name_of(it));
         let aborted = (aborted_in(shard, partition), ABORTED_TRANSACTIONS_PER_LOG);
         [
-            Limit::TRANSACTIONAL_IDS.at(&coordinator, (ids, self.max_ids(&settings))),
+            Limit::TRANSACTIONAL_IDS.at(&coordinator, (ids, self.max_ids(shard))),
             Limit::OPEN_TRANSACTIONS.at(&coordinator, (open, settings.max_open)),
             Limit::ABORTED_TRANSACTIONS.at(name.as_deref().unwrap_or(place), aborted),
         ]

@@ -87,8 +87,7 @@ impl<E: Env> Logic<E> for Transactions {
     ) -> Decision<E, Self> {
         if matches!(call, Call::Producer(_, ProducerCall::Init { .. })) {
             let shard = driver.shard();
-            let settings = shard.image().config().transactions;
-            state.set_max_ids(shard.inner.transactions.max_ids(&settings));
+            state.set_max_ids(shard.inner.transactions.max_ids(shard));
         }
         let adds = matches!(call, Call::Producer(_, ProducerCall::Add(..)));
         let mut actions = state.call(now, ticket, call);

@@ -28,7 +28,6 @@ use self::{
 };
 use super::{Shard, coordinator::Driver, failure::Failure, values::produce::Claim};
 use crate::{
-    config::TransactionConfig,
     group::{self, call::CommitOffsets, partition_of},
     io::Env,
     meta::Topic,
@@ -53,9 +52,15 @@ impl<E: Env> Coordinators<E> {
         Self { drivers: RefCell::default(), shared_ids, most_aborted: Cell::new(None) }
     }
 
-    /// The limit on the IDs of each coordinator. It falls if the shard takes over further ones.
-    fn max_ids(&self, settings: &TransactionConfig) -> usize {
-        settings.max_ids.max(self.shared_ids / self.drivers.borrow().len().max(1))
+    /// The limit on the IDs of each coordinator. Only preferred leaders divide the memory, because
+    /// a limit that fell during a fail-over would refuse IDs without a warning.
+    fn max_ids(&self, shard: &Shard<E>) -> usize {
+        let image = shard.image();
+        let preferred = image.topic(TRANSACTION_STATE_TOPIC).map_or(0, |topic| {
+            let states = shard.owned(topic).filter_map(|id| topic.partition(id.partition));
+            states.filter(|it| it.replicas.first() == Some(&image.node_id())).count()
+        });
+        image.config().transactions.max_ids.max(self.shared_ids / preferred.max(1))
     }
 
     /// Drops them all, as a kill does.
