@@ -146,6 +146,7 @@ impl DevCluster {
             }
             thread::sleep(POLL);
         }
+        crate::serve::warn_if_unoptimized();
         let mut out = Output::new();
         for node in &*nodes {
             let (id, address, log) = (node.id, self.address(node.id, 0), node.log.display());

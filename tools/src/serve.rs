@@ -209,12 +209,7 @@ impl Serve {
             let mut output = Output::new();
             let _reader_may_be_gone = output.line(line).and_then(|()| output.flush());
         }
-        if cfg!(debug_assertions) {
-            millrace_engine::notice!(
-                "millrace: this build is not optimized, and is several times slower; for real use \
-                 and for benchmarks, build with --release"
-            );
-        }
+        warn_if_unoptimized();
         for line in resources.adjustments() {
             millrace_engine::notice!(info: "millrace: {line}");
         }
@@ -287,5 +282,15 @@ impl Config {
             }
         }
         out.flush()
+    }
+}
+
+/// Warns about a build of Cargo's `dev` profile.
+pub fn warn_if_unoptimized() {
+    if cfg!(debug_assertions) {
+        millrace_engine::notice!(
+            "millrace: this build is not optimized, and is several times slower; for real use and \
+             for benchmarks, build with --release"
+        );
     }
 }

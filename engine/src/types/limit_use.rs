@@ -22,22 +22,22 @@ impl Limit {
     pub(crate) const PRODUCER_STATE: Self = Self {
         name: "producer_state",
         unit: "bytes of producer state",
-        advice: "New idempotent producers must wait at the limit. Reuse producers, or raise \
-                 millrace.producer.state.bytes.",
+        advice: "At the limit, new idempotent producers get KAFKA_STORAGE_ERROR and retry. Reuse \
+                 producers, or raise millrace.producer.state.bytes and restart.",
         stops_clients: true,
     };
     pub(crate) const GROUP_MEMBERS: Self = Self {
         name: "group_members",
         unit: "bytes of group members",
         advice: "New members cannot join at the limit. Add memory or brokers, or raise \
-                 millrace.group.members.bytes.",
+                 millrace.group.members.bytes and restart.",
         stops_clients: true,
     };
     pub(crate) const GROUP_OFFSETS: Self = Self {
         name: "group_offsets",
         unit: "bytes of committed offsets",
         advice: "New groups cannot commit at the limit. Delete unused groups, lower \
-                 offsets.retention.minutes, or raise millrace.group.offsets.bytes.",
+                 offsets.retention.minutes, or raise millrace.group.offsets.bytes and restart.",
         stops_clients: true,
     };
     pub(crate) const GROUP_RECORD: Self = Self {
@@ -51,7 +51,7 @@ impl Limit {
         name: "transactional_ids",
         unit: "transactional IDs",
         advice: "New IDs are refused at the limit. Lower transactional.id.expiration.ms, or \
-                 raise millrace.transaction.max.ids.",
+                 raise millrace.transaction.max.ids and restart.",
         stops_clients: true,
     };
     pub(crate) const OPEN_TRANSACTIONS: Self = Self {
