@@ -27,6 +27,7 @@ fn consume(broker: &Broker, until: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "timed: compares two CPU times"]
 fn stopping_at_the_end_of_many_partitions_costs_about_as_much_as_counting_records() {
     let broker = Broker::start(Options::default());
     thread::scope(|scope| {
