@@ -39,7 +39,7 @@ pub(crate) struct LocalRetention {
     pub(crate) below: Offset,
 }
 
-/// Which removals hold for all replicas, as if DeleteRecords had asked for them.
+/// Which removals of a leader hold for all replicas, as if DeleteRecords had asked for them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Binding {
     pub(crate) by_age: bool,

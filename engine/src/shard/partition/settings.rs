@@ -5,9 +5,9 @@ use crate::{
     io::Env,
     limits::BRIEF_RETENTION_MS,
     log::{Binding, Log, Settings},
-    meta::{NO_LEADER, Topic},
+    meta::Topic,
     shard::context::Context,
-    types::{MirrorState, TopicId, TopicPartition},
+    types::{MirrorState, TopicId},
 };
 
 /// The settings that the logs of a topic obey on this node.
@@ -27,16 +27,10 @@ pub(in crate::shard) fn refresh<E: Env>(context: &Context<E>, topic: TopicId, lo
     }
 }
 
-/// The removals by retention that no broker disputes, and that the other replicas adopt when this
-/// one leads. There are none during an election, in which a higher start rules out a longer log.
-pub(super) fn binding<E: Env>(context: &Context<E>, id: TopicPartition) -> Binding {
+/// The removals by retention that no broker disputes, and that a leader's followers adopt.
+pub(super) fn binding<E: Env>(context: &Context<E>, topic: TopicId) -> Binding {
     let image = context.image().clone();
-    let Some(topic) = image.topic_by_id(id.topic) else { return Binding::default() };
-    if !image.is_replicated()
-        || topic.partition(id.partition).is_none_or(|it| it.leader == NO_LEADER)
-    {
-        return Binding::default();
-    }
+    let Some(topic) = image.topic_by_id(topic) else { return Binding::default() };
     let floor = context.expiry_floor().for_topic(&topic.overrides);
     let is_brief = in_force(context, topic).retention_ms <= BRIEF_RETENTION_MS;
     Binding {

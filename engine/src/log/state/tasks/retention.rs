@@ -12,8 +12,8 @@ pub(crate) struct Retention {
 }
 
 impl Retention {
-    /// The offset below which all replicas are to delete their records. DeleteRecords and
-    /// undisputed retention raise it, and the records before it must not come back.
+    /// The offset below which all replicas are to delete their records. DeleteRecords and a
+    /// leader's undisputed retention raise it, and the records before it must not come back.
     pub(crate) fn requested_start(&self) -> Offset {
         self.requested_start
     }
