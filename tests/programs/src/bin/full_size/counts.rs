@@ -36,7 +36,7 @@ pub fn check(nodes: &mut Nodes, percent: usize, say: &dyn Fn(&str)) -> Outcome<(
     say(&format!("{topics} topics have two partitions and three replicas each"));
     measure_idle(nodes, say)?;
     in_parallel(broker, groups, &|admin, at| {
-        let offsets = Offsets::from([((name(at % topics), 0), Committed::at(0))]);
+        let offsets = Offsets::from([((name(at % topics).into(), 0), Committed::at(0))]);
         let commit =
             || admin.alter_group_offsets(&name(at), &offsets).ok().filter(|it| it.is_empty());
         eventually("a group has committed", commit);
