@@ -47,8 +47,8 @@ fn is_refused(world: &World, log: &Log<FakeEnv>, producer: i64) -> bool {
 }
 
 fn check_retention(world: &World, logs: &[Log<FakeEnv>], later_ms: i64) {
-    for log in logs.iter().cloned() {
-        let now_ms = log.guarded_wall_ms() + later_ms;
+    for log in logs {
+        let (log, now_ms) = (log.clone(), log.guarded_wall_ms() + later_ms);
         world.sim.block_on(async move { log.apply_retention(now_ms).await }).expect("retention");
     }
 }

@@ -79,7 +79,7 @@ fn connect(broker: SocketAddr) -> Admin {
 fn create_topic(admin: &mut Admin, number: usize) {
     let replicas = |first: usize| [1, 2, 3, 1, 2][first % 3..][..3].to_vec();
     let assignments = vec![replicas(number), replicas(number + 1)];
-    let topic = NewTopic { assignments, ..NewTopic::new(&name(number)) };
+    let topic = NewTopic { assignments, ..NewTopic::new(name(number)) };
     eventually("a topic is created", || match admin.create_topic(&topic, false) {
         Ok(_) => Some(()),
         Err(error) => (error.code() == ErrorCode::TopicAlreadyExists).then_some(()),
