@@ -10,6 +10,7 @@ mod log;
 mod mirror;
 mod placement;
 mod producers;
+mod responses;
 mod scheduler;
 mod share_groups;
 mod streams;
@@ -19,8 +20,8 @@ mod transactions;
 use std::time::Duration;
 
 pub use self::{
-    acl::*, cluster::*, compaction::*, log::*, mirror::*, producers::*, share_groups::*,
-    streams::*, transactions::*,
+    acl::*, cluster::*, compaction::*, log::*, mirror::*, producers::*, responses::*,
+    share_groups::*, streams::*, transactions::*,
 };
 pub(crate) use self::{growth::*, placement::*, scheduler::*, tier::*};
 

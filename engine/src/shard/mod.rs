@@ -76,7 +76,7 @@ pub use self::{
     messaging::{frame, message},
     partition::offline::OfflinePartitions,
     replication::{ControllerRequests, History, Loss, Replication, Vitals},
-    sync::{join, signal},
+    sync::{join, response_budget::ResponseBudget, signal},
     tiering::{Tiering, TieringStop},
     values::{
         activity::Activity,

@@ -35,13 +35,15 @@ pub(crate) struct Acquisition {
     /// `max_records` and `max_bytes` are what is left.
     limits: FetchLimits,
     is_empty: bool,
+    /// When it stops looking for more records, on the monotonic clock.
+    deadline_ns: u64,
     /// The locked offsets of the current partition.
     acquired: Vec<Acquired>,
 }
 
 impl Acquisition {
     pub(crate) fn new(session: SessionId, limits: FetchLimits) -> Self {
-        Self { session, limits, is_empty: true, acquired: Vec::new() }
+        Self { session, limits, is_empty: true, deadline_ns: u64::MAX, acquired: Vec::new() }
     }
 
     pub(crate) fn session(&self) -> SessionId {
@@ -54,6 +56,17 @@ impl Acquisition {
 
     pub(crate) fn is_full(&self) -> bool {
         self.limits.max_records <= 0
+    }
+
+    pub(crate) fn with_deadline(self, deadline_ns: u64) -> Self {
+        Self { deadline_ns, ..self }
+    }
+
+    /// Makes it full if it has records and its time is up.
+    pub(crate) fn close_if_late(&mut self, now_ns: u64) {
+        if !self.is_empty && now_ns >= self.deadline_ns {
+            self.limits.max_records = 0;
+        }
     }
 
     /// What it has locked in the current partition.

@@ -6,7 +6,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::Pool;
+use super::{Home, Pool};
 use crate::limits::BATCH_SHARE;
 
 pub(super) struct Budget {
@@ -26,6 +26,13 @@ impl Budget {
         if in_use_bytes <= self.reduced_bytes {
             self.current_bytes.store(self.reduced_bytes, Ordering::Relaxed);
         }
+    }
+}
+
+impl Home {
+    pub(super) fn is_nearly_spent(&self) -> bool {
+        let budget_bytes = self.budget.current_bytes.load(Ordering::Relaxed);
+        self.in_use_bytes.load(Ordering::Relaxed) > budget_bytes / 8 * 7
     }
 }
 

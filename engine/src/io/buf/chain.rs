@@ -59,11 +59,20 @@ impl Chain {
         self.blocks().filter(|block| block.home.is_none()).map(|block| block.capacity).sum()
     }
 
-    /// The blocks that the slices lie in; one that neighbours share comes once.
+    /// Whether it holds a buffer of a pool that has less than an eighth of its budget left.
+    #[must_use]
+    pub fn has_scarce_buffers(&self) -> bool {
+        let pooled = self.blocks().filter(|block| block.cache.get().is_none());
+        pooled.filter_map(|block| block.home.as_ref()).any(|home| home.is_nearly_spent())
+    }
+
+    /// The blocks that the slices lie in. One that neighbours share comes once. So does the first,
+    /// in which a response has the headers between its records.
     fn blocks(&self) -> impl Iterator<Item = &Block> {
-        let mut before = None;
-        let firsts =
-            self.slices.iter().filter(move |it| before.replace(it.block) != Some(it.block));
+        let (first, mut before) = (self.slices.first().map(|it| it.block), None);
+        let firsts = self.slices.iter().filter(move |it| {
+            before.replace(it.block).is_none_or(|last| last != it.block && first != Some(it.block))
+        });
         firsts.map(Slice::block)
     }
 

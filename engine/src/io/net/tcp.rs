@@ -1,4 +1,4 @@
-//! The kernel's side of a connection: its receive buffer and its round-trip time.
+//! The kernel's side of a connection: its receive buffer, its progress and its round-trip time.
 
 use std::time::Duration;
 
@@ -11,6 +11,9 @@ const RECEIVE_LOCK: i32 = 2;
 
 /// The index of `tcpi_min_rtt` in `struct tcp_info`, as an array of 32-bit words.
 const MIN_RTT_WORD: usize = 37;
+
+/// The index of the first of the two words of `tcpi_bytes_acked`.
+const BYTES_ACKED_WORD: usize = 30;
 
 impl Stream {
     /// Whether bytes have arrived that the owner has not read.
@@ -63,11 +66,20 @@ impl Stream {
     /// The shortest recent round trip. Unlike the average, it has no delayed acknowledgements.
     #[must_use]
     pub fn round_trip(&self) -> Duration {
-        let info = sys::socket_option::<{ MIN_RTT_WORD + 1 }>(
-            self.descriptor(),
-            libc::IPPROTO_TCP,
-            libc::TCP_INFO,
-        );
-        Duration::from_micros(info.map_or(0, |words| words[MIN_RTT_WORD].into()))
+        Duration::from_micros(self.tcp_info()[MIN_RTT_WORD].into())
+    }
+
+    /// A number that changes when the other side acknowledges bytes. After its receive buffer has
+    /// filled, that happens only if its application reads.
+    #[must_use]
+    pub fn send_progress(&self) -> u32 {
+        let words = self.tcp_info();
+        words[BYTES_ACKED_WORD] ^ words[BYTES_ACKED_WORD + 1]
+    }
+
+    /// What the kernel does not report is zero.
+    fn tcp_info(&self) -> [u32; MIN_RTT_WORD + 1] {
+        sys::socket_option(self.descriptor(), libc::IPPROTO_TCP, libc::TCP_INFO)
+            .unwrap_or([0; MIN_RTT_WORD + 1])
     }
 }

@@ -7,12 +7,16 @@
 use std::{io, rc::Rc};
 
 use super::{
-    ColdRead, bytes_between, extent::Extent, prefetch, read_cached, seek::source, walk::Walk,
+    ColdRead, bytes_between,
+    extent::Extent,
+    prefetch, read_cached,
+    seek::source,
+    walk::{Walk, has_given_up},
 };
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env, OpenMode, buf::Chain},
-    limits::{BATCH_SHARE, READ_CHUNK_BYTES},
+    limits::{BATCH_SHARE, PARALLEL_READ_BYTES, READ_CHUNK_BYTES},
     log::{
         format::{
             names::{LOG_SUFFIX, file_name},
@@ -39,6 +43,10 @@ pub(crate) async fn read_cold<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead) ->
     let ahead = shared.volume.read_ahead().peek(shared, read.from);
     if Extent::new(read, ahead.or(shared.state.borrow().last_seen)).is_refused() {
         return Ok(Chain::new());
+    }
+    let wanted_bytes = read.max_bytes.clamp(READ_CHUNK_BYTES, PARALLEL_READ_BYTES);
+    if !shared.pool.leaves_reserve(wanted_bytes) {
+        shared.volume.tail_budget().evict_for_read(wanted_bytes);
     }
     let chain = match read_segment(shared, read, shared.volume.record_cache()).await {
         Err(error) if error.kind() == Kind::Retry => Chain::new(),
@@ -71,11 +79,12 @@ async fn read_segment<E: Env>(
             return Err(deleted_error(shared, from));
         };
         let (base, generation) = (source.base, source.generation);
-        let mut walk = Walk::new(shared, source, from, read.class, ahead.take());
+        let mut walk = Walk::new(shared, source, ColdRead { from, ..read }, ahead.take());
         let mut extent = Extent::new(read, shared.state.borrow().last_seen);
         let chain = match walk.collect(&mut extent, read.up_to).await {
             Ok(_) if shared.state.borrow().tasks.recycler.may_have_reused(base) => continue,
             Ok(chain) => chain,
+            Err(error) if read.is_strict && has_given_up(&error) => return Ok(Chain::new()),
             Err(error) if is_out_of_memory(&error) && !evicted => {
                 evicted = true;
                 drop(walk);

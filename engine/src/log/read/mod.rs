@@ -48,7 +48,8 @@ pub struct ColdRead {
 }
 
 impl ColdRead {
-    /// A strict read returns nothing from disk if its first batch exceeds the size limit.
+    /// A strict read returns nothing from disk if its first batch exceeds the size limit, or if
+    /// memory or time runs out before it has that batch.
     pub(crate) fn strict_if(self, is_strict: bool) -> Self {
         Self { is_strict, ..self }
     }

@@ -2,11 +2,18 @@
 
 use std::io;
 
-use super::{extent::Extent, parallel, seek::Source};
+use super::{ColdRead, extent::Extent, parallel, seek::Source};
 use crate::{
     batch::{HEADER_BYTES, Header, checksum},
-    io::{DiskFile, Env, buf::Chain, scheduler::IoClass},
-    limits::{DIRECT_ALIGNMENT_BYTES, PARALLEL_READ_BYTES, READ_CHUNK_BYTES},
+    io::{
+        DiskFile, Env,
+        buf::{Chain, Slice},
+        scheduler::IoClass,
+    },
+    limits::{
+        COLD_READ_TIME_NS, DIRECT_ALIGNMENT_BYTES, PARALLEL_READ_BYTES, READ_CHUNK_BYTES,
+        RESPONSE_RESERVATION_MIN_BYTES,
+    },
     log::{
         format::scan,
         state::{
@@ -21,6 +28,11 @@ use crate::{
 
 /// A seek skips small batches in reads of at least this size, so that it needs few of them.
 const SKIP_READ_BYTES: usize = (64 << 10) - DIRECT_ALIGNMENT_BYTES;
+
+/// Whether a walk has ended because buffers were short or its time was up.
+pub(super) fn has_given_up(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::WouldBlock
+}
 
 /// A batch that a walk has come to.
 struct WalkedBatch {
@@ -44,6 +56,9 @@ pub(super) struct Walk<'a, E: Env> {
     shared: &'a Shared<E>,
     source: Source<FileOf<E>>,
     class: IoClass,
+    /// Whether it may end without a batch.
+    is_strict: bool,
+    began_ns: u64,
     /// The reads after `chain`.
     pieces: Pieces,
     /// Offset in `chain` of the batch looked at.
@@ -70,8 +85,7 @@ impl<'a, E: Env> Walk<'a, E> {
     pub(super) fn new(
         shared: &'a Shared<E>,
         source: Source<FileOf<E>>,
-        from: Offset,
-        class: IoClass,
+        ColdRead { from, class, is_strict, .. }: ColdRead,
         ahead: Option<Prefetched>,
     ) -> Self {
         let ahead = ahead.filter(|it| (it.base, it.generation) == (source.base, source.generation));
@@ -82,6 +96,8 @@ impl<'a, E: Env> Walk<'a, E> {
             shared,
             source,
             class,
+            is_strict,
+            began_ns: shared.env.monotonic_ns(),
             pieces,
             at: 0,
             chain,
@@ -110,9 +126,8 @@ impl<'a, E: Env> Walk<'a, E> {
         Some((next, Prefetched { base, generation, position, bytes, pieces: self.pieces }))
     }
 
-    /// Where memory is short or the file is corrupt, the whole batches before that are the answer,
-    /// and who asks for the next one hears of it; only the first batch may go into the last quarter
-    /// of the buffers.
+    /// If memory or time runs out or the file is corrupt, this returns the whole batches before
+    /// that point. The read of the next batch gets the error.
     pub(super) async fn collect(
         &mut self,
         extent: &mut Extent,
@@ -204,9 +219,12 @@ impl<'a, E: Env> Walk<'a, E> {
 
     /// The last batch belongs to the answer.
     fn believe(&mut self) {
-        let Some(reached) = self.doubtful.take() else { return };
-        self.reached = Some(reached);
-        if reached.end <= self.chain.len() {
+        self.reached = self.doubtful.take().or(self.reached);
+        self.note_whole();
+    }
+
+    fn note_whole(&mut self) {
+        if let Some(reached) = self.reached.filter(|it| it.end <= self.chain.len()) {
             self.whole = reached.end;
         }
     }
@@ -280,9 +298,14 @@ impl<'a, E: Env> Walk<'a, E> {
         self.first.is_some_and(|first| self.whole > first)
     }
 
-    /// Requests all `wanted` bytes at once, and waits for the first chunk of them. Once it has a
-    /// whole batch, it leaves a quarter of the buffers to those who cannot do without.
+    /// Requests all `wanted` bytes at once, and waits for the first chunk of them. It gives up if
+    /// time or buffers are short, unless the reader needs this batch to make progress.
     async fn load(&mut self, wanted: usize) -> io::Result<()> {
+        let may_give_up = self.is_strict || self.has_one();
+        let is_late = self.shared.env.monotonic_ns() - self.began_ns >= COLD_READ_TIME_NS;
+        if may_give_up && is_late && self.class == IoClass::Read {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
         let Self { shared, source, class, pieces, .. } = self;
         let at = source.position + self.chain.len() as u64;
         let wanted = at..source.size.min(at + wanted.min(PARALLEL_READ_BYTES) as u64);
@@ -294,15 +317,31 @@ impl<'a, E: Env> Walk<'a, E> {
         }
         let piece = match pieces.take(at).await {
             Some(piece) => piece,
-            None if self.has_one() && !self.shared.pool.leaves_reserve(length) => {
-                return Err(io::ErrorKind::OutOfMemory.into());
+            None if may_give_up && !self.shared.pool.leaves_reserve(length) => {
+                return Err(io::ErrorKind::WouldBlock.into());
             }
-            None => self.source.file.scheduled(self.class).read_at(at, length).await?,
+            None => {
+                let piece = self.source.file.scheduled(self.class).read_at(at, length).await?;
+                self.outside_reserve(piece)
+            }
         };
         if piece.is_empty() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         self.chain.push(piece);
+        self.note_whole();
         Ok(())
+    }
+
+    /// Copies a consumer's piece out of the last quarter of the buffers, which is for producers.
+    /// Only the reservation of its fetch bounds such copies.
+    fn outside_reserve(&self, piece: Slice) -> Slice {
+        let is_covered =
+            self.class == IoClass::Read && self.chain.len() < RESPONSE_RESERVATION_MIN_BYTES;
+        if is_covered && !self.shared.pool.leaves_reserve(0) {
+            Slice::copy_of(&piece)
+        } else {
+            piece
+        }
     }
 }

@@ -236,8 +236,7 @@ fn long_reads_from_disk_leave_a_reserve_and_each_gets_a_batch() {
         let answer = world.sim.block_on(async move { log.read_cold(cold).await });
         answers.push(answer.expect("readable"));
         assert!(!answers[reader].is_empty(), "reader {reader} moves on");
-        // The first batch of each may come from beyond, in a buffer of its own.
-        let most = POOL_BYTES / 4 * 3 + (reader + 1) * READ_CHUNK_BYTES;
+        let most = POOL_BYTES / 4 * 3;
         assert!(world.pool.in_use_bytes() <= most, "{} bytes", world.pool.in_use_bytes());
     }
     assert!(answers[0].len() > POOL_BYTES / 2, "what is free is used");

@@ -2,7 +2,8 @@
 //!
 //! By KIP-74, the first batch of the first non-empty partition is returned even if it exceeds the
 //! size limits, so a consumer always makes progress. All other reads are strict, so that a fetch
-//! reads from disk only what it can return.
+//! reads from disk only what it can return. A fetch that has records starts no further read once
+//! its time is up.
 
 use smallvec::SmallVec;
 
@@ -10,7 +11,7 @@ pub use crate::shard::{messaging::frame::ReadSpec, values::fetched::Fetched};
 use crate::{
     batch,
     io::{
-        Env,
+        Clock, Env,
         buf::{Chain, Slice},
     },
     limits,
@@ -66,6 +67,17 @@ pub(super) struct Visit {
 impl Visit {
     pub(super) fn new(wanted: FetchPartition, owner: ShardId, watch: u64, slot: usize) -> Self {
         Self { partition: wanted.partition, read: wanted.read, owner, watch, slot }
+    }
+
+    pub(super) fn max_bytes(&self) -> usize {
+        self.read.max_bytes as usize
+    }
+
+    /// Whether the partition has readable records, and its result has none.
+    pub(super) fn is_left_out(&self, fetched: &Fetched) -> bool {
+        let Fetched { last_stable_offset, high_watermark, .. } = *fetched;
+        let end = if self.read.read_committed { last_stable_offset } else { high_watermark };
+        fetched.records.is_empty() && !fetched.is_final() && self.read.offset < end
     }
 }
 
@@ -140,11 +152,11 @@ impl<E: Env> Shard<E> {
         join.wait().await.into_iter().map(or_not_owner)
     }
 
-    /// Reads every partition once, within `max_bytes` together.
-    pub(super) async fn read_all(&self, wanted: &[Visit], max_bytes: usize) -> FetchedAll {
+    /// Reads every partition once, within `room` together.
+    pub(super) async fn read_all(&self, wanted: &[Visit], mut room: Room) -> FetchedAll {
         let mut fetched = FetchedAll::new();
-        let mut room = Room { left_bytes: max_bytes, kept_bytes: 0, misfits: 0 };
         while fetched.len() < wanted.len() {
+            room.close_if_late(self.env());
             let rest = &wanted[fetched.len()..];
             // A round allocates for all partitions that it is given, and may read only one.
             let rest = &rest[..rest.len().min(limits::PARTITIONS_READ_AT_ONCE)];
@@ -152,7 +164,7 @@ impl<E: Env> Shard<E> {
             assert!(!round.is_empty(), "each round brings the answer forward");
             for (result, one) in round.iter_mut().zip(rest) {
                 // It was read before the earlier partitions had turned out to be empty.
-                if room.kept_bytes == 0 && result.is_withheld() {
+                if room.takes_any_size() && result.is_withheld() {
                     *result =
                         Box::pin(self.read_some(std::slice::from_ref(one), room)).await.remove(0);
                 }
@@ -174,12 +186,12 @@ impl<E: Env> Shard<E> {
         let (mut asked_bytes, mut is_asking, mut count) = (0, false, 0);
         let join = Join::new(wanted.len());
         for (index, one) in wanted.iter().enumerate() {
-            let free_bytes = room.left_bytes.saturating_sub(asked_bytes);
+            let free_bytes = room.askable_bytes().saturating_sub(asked_bytes);
             let max_bytes = one.read.max_bytes.min(u32::try_from(free_bytes).unwrap_or(u32::MAX));
             if is_asking && (max_bytes < one.read.max_bytes || max_bytes == 0) {
                 break;
             }
-            let is_first = room.kept_bytes == 0 && !is_asking;
+            let is_first = room.takes_any_size() && !is_asking;
             let mode = if is_first { ReadMode::AtLeastOne } else { ReadMode::Strict };
             let read = ReadSpec { max_bytes, ..one.read };
             let slot = join.slot(index);
@@ -225,7 +237,11 @@ impl<E: Env> Shard<E> {
                     self.env().spawn(async move { slot.fulfil(read.await) });
                     return true;
                 }
-                read.await
+                let mut fetched = read.await;
+                room.keep(&mut fetched, one);
+                room.close_if_late(self.env());
+                slot.fulfil(fetched);
+                return false;
             }
         };
         // Listing that many takes a while, and a read from memory has not yielded.
@@ -297,27 +313,68 @@ fn or_not_owner(response: Option<Fetched>) -> Fetched {
 
 /// The space in a response.
 #[derive(Clone, Copy)]
-struct Room {
+pub(super) struct Room {
     left_bytes: usize,
     kept_bytes: usize,
     /// The batches that did not fit after the response was half full.
     misfits: usize,
+    /// By how much the limits of the reads in flight may exceed the space.
+    overbooked_bytes: usize,
+    /// Whether even the first batch must fit.
+    is_strict: bool,
+    began_ns: u64,
 }
 
 impl Room {
+    pub(super) fn new(max_bytes: usize, began_ns: u64) -> Self {
+        let (kept_bytes, misfits, overbooked_bytes, is_strict) = Default::default();
+        Self { left_bytes: max_bytes, kept_bytes, misfits, overbooked_bytes, is_strict, began_ns }
+    }
+
+    pub(super) fn strict_if(self, is_strict: bool) -> Self {
+        Self { is_strict, ..self }
+    }
+
+    /// Reads as many partitions at once as a response of `bytes` would, until a result does not
+    /// fit. That saves rounds between shards if each partition has only a few new records.
+    pub(super) fn asking_for(self, bytes: usize) -> Self {
+        Self { overbooked_bytes: bytes.saturating_sub(self.left_bytes), ..self }
+    }
+
+    fn askable_bytes(&self) -> usize {
+        if self.left_bytes == 0 { 0 } else { self.left_bytes + self.overbooked_bytes }
+    }
+
+    fn takes_any_size(&self) -> bool {
+        self.kept_bytes == 0 && !self.is_strict
+    }
+
+    fn close_if_late(&mut self, clock: &impl Clock) {
+        if self.kept_bytes > 0 && clock.monotonic_ns() - self.began_ns >= limits::FETCH_READ_TIME_NS
+        {
+            self.left_bytes = 0;
+        }
+    }
+
     /// Adds the next partition's result, without the batches that exceed its limit or the
-    /// response's. The response's first batch is kept whatever its size.
+    /// response's. The response's first batch is kept whatever its size, unless it is strict.
     fn keep(&mut self, fetched: &mut Fetched, wanted: &Visit) {
         let own_limit = wanted.read.max_bytes as usize;
         let limit = self.left_bytes.min(own_limit);
         if fetched.records.len() > limit {
-            let whole = whole_batches(&fetched.records, limit, self.kept_bytes == 0);
+            let whole = whole_batches(&fetched.records, limit, self.takes_any_size());
             fetched.records = fetched.records.sub(0..whole);
+            self.overbooked_bytes = 0;
+            if whole == 0 {
+                fetched.aborted = None;
+                fetched.withhold();
+            }
         }
         self.kept_bytes += fetched.records.len();
         self.left_bytes = self.left_bytes.saturating_sub(fetched.records.len());
         // A search for smaller batches could cost a disk request for each further partition.
-        if fetched.is_withheld() && self.left_bytes < own_limit.min(self.kept_bytes) {
+        let is_tight = self.is_strict || self.left_bytes < own_limit.min(self.kept_bytes);
+        if fetched.is_withheld() && is_tight {
             self.misfits += 1;
         }
         if self.misfits == limits::FETCH_MISFITS_MAX {

@@ -16,11 +16,16 @@ use super::{
 use crate::{
     config::ShareSettings,
     io::{Env, race},
-    limits::{SHARE_RETRY_PAUSE, SHARE_TOKEN_CHECK_INTERVAL},
+    limits::{
+        FETCH_READ_TIME_NS, SHARE_RETRY_PAUSE, SHARE_TOKEN_CHECK_INTERVAL, SMALL_RESPONSE_BYTES,
+    },
     shard::{
         messaging::wake_up::{Intent, WaitState},
         routing::Router,
-        sync::signal::Signal,
+        sync::{
+            response_budget::{Reservation, ResponseBudget},
+            signal::Signal,
+        },
     },
     share::{Acknowledgement, Acquisition, FetchLimits, SessionId},
     types::{ShardId, TopicPartition},
@@ -39,6 +44,7 @@ pub struct ShareSession<E: Env> {
     woken: Rc<Signal>,
     state: Arc<WaitState>,
     interests: Interests,
+    budget: Rc<ResponseBudget>,
     fetches: usize,
     /// When its partitions last had to attach again, on the monotonic clock.
     checked_at: Duration,
@@ -61,6 +67,7 @@ impl<E: Env> ShareSession<E> {
             woken,
             state: Arc::default(),
             interests: Interests::default(),
+            budget: ResponseBudget::new(usize::MAX),
             fetches: 0,
         }
     }
@@ -72,6 +79,11 @@ impl<E: Env> ShareSession<E> {
     pub fn spare_last_attempts(&mut self) {
         assert!(self.interests.is_empty(), "the ID of a session with locks does not change");
         self.id.spares_last_attempt = true;
+    }
+
+    /// Makes further fetches return less, or wait, while `budget` is short.
+    pub fn set_budget(&mut self, budget: Rc<ResponseBudget>) {
+        self.budget = budget;
     }
 
     /// The current settings of its group.
@@ -153,6 +165,19 @@ impl<E: Env> ShareSession<E> {
             let waits = now() < until && !results.iter().any(|it| ends_wait(&it.1));
             let (visits, mut left_out) = (self.visits(self.interests.due(first)), Vec::new());
             if !waits || self.has_bytes(&visits, limits.min_bytes).await {
+                let mut reservation = self.budget.try_reserve(limits.max_bytes, 0);
+                if reservation.is_none() && self.has_bytes(&visits, SMALL_RESPONSE_BYTES).await {
+                    // Other sessions may have the memory for these records.
+                    self.stop_waiting(self.interests.due(first)).await;
+                    reservation = Box::pin(self.budget.reserve(0, &env)).await;
+                    match reservation {
+                        Some(_) => {}
+                        None if waits && now() < until => continue,
+                        None => return results,
+                    }
+                }
+                let bytes = reservation.as_ref().map_or(SMALL_RESPONSE_BYTES, Reservation::bytes);
+                let limits = FetchLimits { max_bytes: limits.max_bytes.min(bytes), ..limits };
                 left_out = self.acquire(visits, limits, receipt, &mut results).await;
             }
             if !waits || results.iter().any(|it| ends_wait(&it.1)) {
@@ -242,7 +267,9 @@ impl<E: Env> ShareSession<E> {
         receipt: &Receipt,
         results: &mut Results,
     ) -> Vec<TopicPartition> {
-        let (mut acquisition, mut left_out) = (Acquisition::new(self.id, limits), Vec::new());
+        let deadline_ns = self.deliveries.env().monotonic_ns() + FETCH_READ_TIME_NS;
+        let mut acquisition = Acquisition::new(self.id, limits).with_deadline(deadline_ns);
+        let mut left_out = Vec::new();
         for (owner, visit) in visits {
             if acquisition.is_full() {
                 left_out.extend(visit.partitions);

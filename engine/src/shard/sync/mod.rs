@@ -2,4 +2,5 @@
 
 pub mod join;
 pub(super) mod permits;
+pub(super) mod response_budget;
 pub mod signal;

@@ -47,6 +47,11 @@ impl<E: Env> TailBudget<E> {
         self.evict_while(|freed| freed < bytes);
     }
 
+    /// Evicts up to `bytes` for a read from disk. Readers of the tails keep half of the budget.
+    pub(crate) fn evict_for_read(&self, bytes: usize) {
+        self.evict_while(|freed| freed < bytes && self.noted_bytes.get() > self.budget_bytes / 2);
+    }
+
     /// Visits each chunk at most once, while `wanted` holds for the bytes freed so far.
     fn evict_while(&self, wanted: impl Fn(usize) -> bool) {
         let (mut freed, mut misses) = (0, 0);

@@ -7,20 +7,22 @@
 
 mod positions;
 mod registration;
+mod sizing;
 
-use std::time::Duration;
+use std::{rc::Rc, time::Duration};
 
 use smallvec::SmallVec;
 
 use self::{
     positions::{Position, Positions},
     registration::Registration,
+    sizing::Sizing,
 };
-use super::reads::{FetchPartition, FetchRules, Fetched, FetchedAll, Visit};
+use super::reads::{FetchPartition, FetchRules, Fetched, FetchedAll, Room, Visit};
 use crate::{
     io::{Env, race},
     limits::{OWNER_BYTES_PER_WATCH, SPARE_WATCH_SLOTS, SPARSE_FETCHES_MAX},
-    shard::{Shard, messaging::wake_up::Intent},
+    shard::{Shard, messaging::wake_up::Intent, sync::response_budget::ResponseBudget},
     types::TopicId,
 };
 
@@ -31,6 +33,7 @@ pub struct FetchWatch<E: Env> {
     shard: Shard<E>,
     positions: Positions,
     registration: Registration,
+    sizing: Sizing,
     /// The fetches in a row that have wanted less than half of the slots.
     sparse_fetches: usize,
 }
@@ -68,6 +71,7 @@ impl<E: Env> Shard<E> {
             shard: self.clone(),
             positions: Positions::default(),
             registration,
+            sizing: Sizing::new(),
             sparse_fetches: 0,
         }
     }
@@ -86,7 +90,8 @@ impl<E: Env> Shard<E> {
         if rules.max_wait_ms <= 0 {
             let visit = |it: &FetchPartition| Visit::new(*it, self.owner(it.partition), 0, 0);
             let visits: Visits = wanted.iter().map(visit).collect();
-            return self.read_all(&visits, rules.max_bytes).await;
+            let room = Room::new(rules.max_bytes, self.env().monotonic_ns());
+            return self.read_all(&visits, room).await;
         }
         let mut watch = self.fetch_watch();
         (0..).zip(wanted).for_each(|(tag, it)| watch.want(tag, tag.into(), *it));
@@ -96,6 +101,11 @@ impl<E: Env> Shard<E> {
 }
 
 impl<E: Env> FetchWatch<E> {
+    /// Makes further fetches return less, or wait, while `budget` is short.
+    pub fn set_budget(&mut self, budget: Rc<ResponseBudget>) {
+        self.sizing.set_budget(budget);
+    }
+
     /// Wants no partition any more. What is known about them stays, for a later `want`.
     pub fn clear(&mut self) {
         self.positions.clear();
@@ -166,6 +176,12 @@ impl<E: Env> FetchWatch<E> {
                 if is_enough || is_time_up || fetched.iter().any(Fetched::is_final) {
                     return fetched;
                 }
+                if self.sizing.has_lacked_memory() {
+                    if self.shard.env().monotonic_ns() >= deadline_ns {
+                        return fetched;
+                    }
+                    continue;
+                }
             }
             if self.registration.changes().state().begin_sleep(Intent::Take) {
                 let env = self.shard.env();
@@ -219,8 +235,8 @@ impl<E: Env> FetchWatch<E> {
             it.is_read = !it.is_at_end();
             it.is_read
         };
-        let visits = self.visits(chosen).await;
-        let fetched = self.shard.read_all(&visits, max_bytes).await;
+        let mut visits = self.visits(chosen).await;
+        let fetched = self.sizing.read(&self.shard, &mut visits, max_bytes).await;
         for (visit, fetched) in visits.iter().zip(&fetched) {
             self.positions.get_mut(visit.slot).learn(fetched);
         }

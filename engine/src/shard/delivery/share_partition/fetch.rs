@@ -100,6 +100,7 @@ impl<E: Env> SharePartition<E> {
                     chunk.offer(acquisition, records, context, sent)
                 }),
             };
+            acquisition.close_if_late(self.deliveries.env().monotonic_ns());
             is_skipping = sent.len() == sent_bytes;
             if is_skipping {
                 // A long run of aborted batches must not keep the shard from other work.
