@@ -7,7 +7,10 @@ use std::time::Duration;
 
 pub use self::overload::*;
 #[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::{CONNECTIONS_HELD_BACK_MAX, PRODUCE_TURN_NS};
+pub use crate::released::{
+    limits::{SEND_PIECE_SHORT_BYTES, SEND_RATE_MIN_BYTES_PER_S, UNSENT_GRACE_SHORT},
+    renamed::{CONNECTIONS_HELD_BACK_MAX, PRODUCE_TURN_NS},
+};
 
 /// Connections over their rate quota that a listener keeps open for the throttle delay. It closes
 /// further ones at once.
@@ -83,39 +86,25 @@ pub const FRAME_RATE_MIN_BYTES_PER_S: u64 = 16 << 10;
 /// Most bytes of an answer handed to the kernel at a time; taken pieces give their memory back.
 pub const SEND_PIECE_BYTES: usize = 1 << 20;
 
-/// The same while the last quarter of the buffers is in use: there each piece tells how fast a
-/// client takes them.
-pub const SEND_PIECE_SHORT_BYTES: usize = 64 << 10;
-
-/// The least rate at which a client has to take its answer while the share is spent and the last
-/// quarter of the buffers is in use.
-pub const SEND_RATE_MIN_BYTES_PER_S: u64 = 512 << 10;
-
-/// Share of a shard's buffers that answers may hold which clients have not taken. Each connection
-/// has one such answer at most; its other requests wait.
+/// The fetch responses of fast consumers may hold a shard's buffers divided by this. Those of slow
+/// consumers may hold as much again.
 pub const UNSENT_SHARE: usize = 4;
 
-/// How long a client may take no piece of its answer while the share is spent.
+/// A consumer is slow if its socket needs this long to take a response.
+pub(crate) const SLOW_RESPONSE_TIME: Duration = Duration::from_secs(1);
+
+/// The size of the buffers of a response that is copied out of the pools.
+pub(crate) const RESPONSE_COPY_BYTES: usize = 64 << 10;
+
+/// How long a client may read nothing while others wait for the memory of its queued requests.
 pub const UNSENT_GRACE: Duration = Duration::from_secs(5);
 
-/// How far it may be behind the least rate, or pause after it was ahead, see
-/// [`SEND_RATE_MIN_BYTES_PER_S`].
-pub const UNSENT_GRACE_SHORT: Duration = Duration::from_secs(2);
+/// How long a consumer may read nothing while the memory for responses is short. This is the Java
+/// client's default `request.timeout.ms`.
+pub(crate) const UNREAD_RECORDS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Shortest time that DeleteRecords waits for a disk, in milliseconds, whatever its `timeout.ms`.
 pub const DELETION_WAIT_MIN_MS: i32 = 1_000;
-
-// Who takes the least rate is not ended, whichever piece is on its way to it.
-const _: () = assert!(
-    SEND_PIECE_BYTES as u64 <= UNSENT_GRACE_SHORT.as_secs() * SEND_RATE_MIN_BYTES_PER_S
-        && SEND_PIECE_SHORT_BYTES <= SEND_PIECE_BYTES
-);
-
-// Who is not ahead of the least rate, and took no piece since the last look, is ended.
-const _: () = assert!(
-    SEND_PIECE_SHORT_BYTES as u128 * 1000
-        <= SEND_RATE_MIN_BYTES_PER_S as u128 * SWEEP_INTERVAL.as_millis()
-);
 
 /// Memory of answers that clients have not taken outside the shard's pools, in bytes; beyond it the
 /// largest ones end their connections at once. Answers lie there while [`ANSWER_BUDGET_BYTES`] are

@@ -28,7 +28,10 @@ use millrace_engine::{
 use super::{Plan, Ready, accept, address_limit::AddressLimit, balance::Balancer};
 use crate::{
     conn::{self, Connections},
-    handler::{Broker, DecodedRequests, DiskQueues, LoginTurns, ProducerIds, Semaphore, Settings},
+    handler::{
+        Broker, DecodedRequests, DiskQueues, LoginTurns, ProducerIds, ResponseBudgets, Semaphore,
+        Settings,
+    },
     limits,
     recorder::{Recorder, Refusal},
     session::{Sessions, watch::WatchBudget},
@@ -218,6 +221,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
     let responses = Pool::new(scale.apply(limits::ANSWER_BUDGET_BYTES));
     Broker {
         started_ns: shard.env().monotonic_ns(),
+        responses: ResponseBudgets::new(shard.pool()),
         shard,
         meta: plan.meta.clone(),
         published: plan.published.clone(),

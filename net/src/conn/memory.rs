@@ -1,9 +1,10 @@
 //! Bounds the memory that the connections of a shard use for slow clients.
 //!
 //! There are four sums: partial frames, queued requests, unsent responses, and the part of those
-//! responses outside the buffer pools. Requests wait while the first two are high. If one of the
-//! last three still exceeds its bound, connections are closed until it fits. A connection that uses
-//! little is closed only if none uses much. Closing one connection does not visit the others.
+//! responses outside the buffer pools. Requests wait while the first two are high. Fetches shrink
+//! or wait while the third is high, and only consumers that have stopped reading are closed for it.
+//! If the second or the last exceeds its bound, connections are closed until it fits. A connection
+//! that uses little is closed only if none uses much. Closing one does not visit the others.
 
 use std::{
     cell::Cell,
@@ -19,6 +20,7 @@ use millrace_engine::{
 
 use super::{Connections, Queued, Shared};
 use crate::{
+    handler::ReadSpeed,
     limits,
     recorder::{Bottleneck, Refusal},
 };
@@ -160,18 +162,13 @@ impl Shared {
         self.queued.set(0, &self.connections.queued_bytes);
     }
 
-    /// The answer, or the rest of it, that the client has not taken; told again at `now_ns` with
-    /// each piece that it takes, the next of up to `piece_bytes`. Where answers hold too much
-    /// outside the pools, somebody's connection is ended, maybe this one: then sending fails.
-    pub(super) fn unsent(&self, answer: &Chain, piece_bytes: usize, now_ns: u64) {
-        if self.unsent.bytes() == 0 {
-            self.send_deadline.begin(now_ns, piece_bytes);
-        } else {
-            self.send_deadline.go_on(now_ns, piece_bytes);
-        }
+    /// Counts the part of a response that the socket has not taken. If responses hold too much
+    /// outside the pools, a connection is closed. If it is this one, sending fails.
+    pub(super) fn unsent(&self, answer: &Chain, now_ns: u64) {
         self.unsent.since_ns.set(now_ns);
         self.unsent.set(answer.pinned_bytes(), &self.connections.unsent_bytes);
         self.unsent_own.set(answer.unpooled_bytes(), &self.connections.unsent_own_bytes);
+        self.count_records(self.unsent.bytes());
         self.connections.limit_unsent_unpooled();
     }
 
@@ -179,6 +176,18 @@ impl Shared {
     pub(super) fn holds_no_answer(&self) {
         self.unsent.set(0, &self.connections.unsent_bytes);
         self.unsent_own.set(0, &self.connections.unsent_own_bytes);
+        self.count_records(0);
+    }
+
+    /// Asks the kernel whether the client reads. A send completes only after much of the socket's
+    /// buffer has drained, which can take a slow client minutes.
+    pub(super) fn check_send_progress(&self, now_ns: u64) {
+        if self.unsent.bytes() > 0 {
+            let progress = self.stream.send_progress();
+            if self.send_progress.replace(progress) != progress {
+                self.unsent.since_ns.set(now_ns);
+            }
+        }
     }
 
     /// Whether a frame comes slower than any real client sends it.
@@ -214,27 +223,27 @@ impl Connections {
         self.close_until_freed(excess_bytes, |one| &one.queued, rank, "its requests are too large");
     }
 
-    /// Closes slow clients, the most overdue first, until the unsent responses fit their bound.
-    /// While buffers are plentiful, a client is slow if it has read nothing for a while. While they
-    /// are scarce, it is slow if it reads below the minimum rate.
+    /// Closes consumers that have stopped reading, the earliest first, until the memory for
+    /// responses is no longer short.
     pub(super) fn limit_unsent(&self, now_ns: u64) {
-        let pool = self.broker.shard.pool();
-        let is_short = !pool.leaves_reserve(0);
-        let bound = pool.budget_bytes() / limits::UNSENT_SHARE;
-        let excess_bytes = self.unsent_bytes.get().saturating_sub(bound);
-        let grace_ns = u64::try_from(limits::UNSENT_GRACE.as_nanos()).unwrap_or(u64::MAX);
-        let rank = |one: &Shared| {
-            let quiet_ns = one.unsent.since_ns.get() + grace_ns;
-            let due_ns = if is_short { one.send_deadline.due_ns() } else { quiet_ns };
-            (due_ns <= now_ns).then_some(due_ns)
-        };
-        self.close_until_freed(excess_bytes, |one| &one.unsent, rank, "it reads too slowly");
+        for speed in ReadSpeed::ALL {
+            let budget = self.broker.responses.of(speed);
+            let excess_bytes = budget.unsent_bytes().saturating_sub(budget.plentiful_bytes());
+            let rank = |one: &Shared| {
+                let pause = Duration::from_nanos(one.unsent.age_ns(now_ns));
+                let is_counted = one.unsent_records.budget() == Some(speed);
+                (is_counted && pause >= limits::UNREAD_RECORDS_TIMEOUT).then_some(Reverse(pause))
+            };
+            self.close_until_freed(excess_bytes, |one| &one.unsent, rank, "it has stopped reading");
+        }
     }
 
     /// Closes connections, the largest first, until the unsent responses outside the pools fit
-    /// their bound.
+    /// their bound. The budgets for fetch responses come on top of it.
     fn limit_unsent_unpooled(&self) {
-        let (sum_bytes, bound) = (self.unsent_own_bytes.get(), limits::UNSENT_OWN_BYTES_PER_SHARD);
+        let sum_bytes =
+            self.unsent_own_bytes.get().saturating_sub(self.broker.responses.covered_bytes());
+        let bound = limits::UNSENT_OWN_BYTES_PER_SHARD;
         let excess_bytes = self.excess_bytes(sum_bytes, bound, |one| &one.unsent_own);
         let rank = |one: &Shared| {
             Some((!one.closing.get(), Reverse(one.unsent_own.bytes()), one.unsent.since_ns.get()))

@@ -19,6 +19,7 @@ mod socket_buffer;
 pub mod sweep;
 #[cfg(test)]
 mod tests;
+mod unsent_records;
 mod wait;
 mod writer;
 
@@ -49,8 +50,9 @@ use self::{
     memory::MemoryUse,
     probe::Probe,
     receive::receive,
-    slow_client::{RequestRate, SendDeadline},
+    slow_client::RequestRate,
     socket_buffer::{SocketBuffer, SocketGrowth},
+    unsent_records::UnsentRecords,
     wait::{Wait, pause_reading},
 };
 pub(crate) use self::{controller::ControllerConnections, counts::ConnectionCounts};
@@ -127,12 +129,13 @@ struct Shared {
     queued: MemoryUse,
     /// Of that, what the one takes that has no place in the queue yet, in bytes.
     taking_bytes: Cell<usize>,
-    /// Memory of an answer that the client has not taken, since it last took a piece.
+    /// Memory of an answer that the client has not taken, since it last read.
     unsent: MemoryUse,
-    /// When the client must have read the current piece of that response.
-    send_deadline: SendDeadline,
     /// Of that, what lies outside the pools.
     unsent_own: MemoryUse,
+    unsent_records: UnsentRecords,
+    /// The last value of [`Stream::send_progress`].
+    send_progress: Cell<u32>,
 }
 
 impl Shared {
@@ -303,7 +306,8 @@ impl Shared {
             queued: MemoryUse::default(),
             taking_bytes: Cell::new(0),
             unsent: MemoryUse::default(),
-            send_deadline: SendDeadline::default(),
+            unsent_records: UnsentRecords::default(),
+            send_progress: Cell::new(0),
             unsent_own: MemoryUse::default(),
         });
         connections.list.borrow_mut().insert(number, Rc::downgrade(&shared));

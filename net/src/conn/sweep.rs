@@ -55,6 +55,8 @@ pub(super) fn sweep(connections: &Connections) {
             connection.nudge.fire();
             continue;
         }
+        connection.check_send_progress(now_ns);
+        connection.check_read_speed(now_ns);
         end_stuck_send(&connection, now_ns);
         connection.produce_timeout.expire_if_due(now_ns);
         check_connection(&connection, now_ns);

@@ -20,7 +20,7 @@ use millrace_engine::{
     types::TopicId,
 };
 
-use self::rig::{arrival, connected, hoard, idle, on_a_shard};
+use self::rig::{arrival, connected, idle, on_a_shard};
 use super::*;
 use crate::{
     limits::{BEGUN_BYTES_PER_SHARD, QUEUED_BYTES_PER_SHARD, UNSENT_OWN_BYTES_PER_SHARD},
@@ -333,7 +333,7 @@ fn answers_outside_the_pools_are_bounded_at_once() {
             buffer.append(&[1]);
             Chain::from(buffer.freeze())
         };
-        let unsent = |one: &Shared, bytes| one.unsent(&answer(bytes), 1 << 20, 0);
+        let unsent = |one: &Shared, bytes| one.unsent(&answer(bytes), 0);
         unsent(&crowd[0], LARGE / 2);
         unsent(&crowd[1], LARGE + 8192);
         unsent(&crowd[2], LARGE);
@@ -345,95 +345,28 @@ fn answers_outside_the_pools_are_bounded_at_once() {
     });
 }
 
-/// However short the others were of buffers, who took no answer kept them for five seconds; then
-/// it was one, in which a slow client had to take a whole MiB.
 #[test]
-fn who_takes_no_answer_is_given_less_time_where_buffers_are_short() {
+fn a_consumer_is_closed_only_after_a_long_pause_while_memory_is_short() {
     on_a_shard(async |broker| {
         let connections = Connections::new(broker.clone());
-        let (_client, crowd) = idle(&connections, 1);
-        let pool = broker.shard.pool();
-        let answer = over_the_share(pool);
-        let piece_bytes = writer::piece_bytes(pool);
-        crowd[0].unsent(&answer, piece_bytes, 0);
-        connections.limit_unsent(2 * SECOND_NS);
-        assert!(!crowd[0].closing.get(), "there are buffers for all");
-        let hoard = hoard(pool);
-        connections.limit_unsent(0);
-        assert!(!crowd[0].closing.get(), "it has just been told");
-        // How long a client of 6 Mbit/s takes.
-        connections.limit_unsent(piece_bytes as u64 * 8 * SECOND_NS / 6_000_000);
-        assert!(!crowd[0].closing.get(), "it may be taking the piece that was on its way");
-        connections.limit_unsent(2 * SECOND_NS);
-        assert!(crowd[0].closing.get());
-        drop(hoard);
-        crowd[0].holds_no_answer();
-    });
-}
-
-/// An answer of more buffers than those that clients have not taken may hold together.
-fn over_the_share(pool: &Pool) -> Chain {
-    let mut answer = Chain::new();
-    while answer.pinned_bytes() <= pool.budget_bytes() / limits::UNSENT_SHARE {
-        let mut buffer = pool.take(1 << 20).expect("there are some");
-        buffer.append(&[1]);
-        answer.push(buffer.freeze());
-    }
-    answer
-}
-
-/// Whether a client is ended in five minutes that takes so many pieces, of so many bytes, at once
-/// every so many milliseconds. Its answer is never taken in full.
-fn is_ended(one: &Shared, answer: &Chain, pieces: (usize, usize), every_ms: u64) -> bool {
-    let (count, piece_bytes) = pieces;
-    one.unsent(answer, piece_bytes, 0);
-    let look_ms = u64::try_from(limits::SWEEP_INTERVAL.as_millis()).expect("short");
-    for now_ms in 0..300_000_u64 {
-        let now_ns = now_ms * 1_000_000;
-        if now_ms.is_multiple_of(every_ms) {
-            (0..count).for_each(|_| one.unsent(answer, piece_bytes, now_ns));
-        }
-        if now_ms.is_multiple_of(look_ms) {
-            one.connections.limit_unsent(now_ns);
-        }
-    }
-    one.holds_no_answer();
-    one.closing.get()
-}
-
-/// Who took a piece of 64 KiB in two seconds was never late: a few such clients kept most buffers
-/// for half an hour, and producers were refused.
-#[test]
-fn who_takes_less_than_the_least_rate_is_ended_where_buffers_are_short() {
-    const SHORT: usize = limits::SEND_PIECE_SHORT_BYTES;
-    const LONG: usize = limits::SEND_PIECE_BYTES;
-    // Pieces at once and their bytes, milliseconds between, and whether it is ended.
-    let clients = [
-        ((1, SHORT), 1_900, true),
-        ((1, SHORT), 300, true),
-        ((1, LONG), 2_500, true),
-        ((100, SHORT), 20_000, true),
-        ((1, SHORT), 120, false),
-        ((1, LONG), 2_000, false),
-        ((16, SHORT), 2_000, false),
-    ];
-    on_a_shard(move |broker| async move {
-        let connections = Connections::new(broker.clone());
-        let (_client, crowd) = idle(&connections, 2 * clients.len());
-        let pool = broker.shard.pool();
-        let answer = over_the_share(pool);
-        let (calm, pressed) = crowd.split_at(clients.len());
-        for (one, (pieces, every_ms, _)) in calm.iter().zip(clients) {
-            let bears = u128::from(every_ms) < limits::UNSENT_GRACE.as_millis();
-            let ended = is_ended(one, &answer, pieces, every_ms);
-            assert_eq!(ended, !bears, "{pieces:?} every {every_ms} ms: there are buffers for all");
-        }
-        let hoard = hoard(pool);
-        for (one, (pieces, every_ms, ends)) in pressed.iter().zip(clients) {
-            let ended = is_ended(one, &answer, pieces, every_ms);
-            assert_eq!(ended, ends, "{pieces:?} every {every_ms} ms");
-        }
-        drop(hoard);
+        let (_client, crowd) = idle(&connections, 2);
+        let half = broker.responses.of(handler::ReadSpeed::Fast).max_bytes() / 2;
+        let response = Chain::from(TailBuf::zeros(half).freeze());
+        let begin = |one: &Shared, now_ns| {
+            one.unsent(&one.begin_records(response.clone(), now_ns), now_ns);
+        };
+        let closed_at = |seconds: u64| {
+            connections.limit_unsent(seconds * SECOND_NS);
+            [crowd[0].closing.get(), crowd[1].closing.get()]
+        };
+        begin(&crowd[0], 0);
+        assert_eq!(closed_at(100), [false, false], "memory is plentiful");
+        crowd[0].unsent(&response, 100 * SECOND_NS);
+        begin(&crowd[1], 101 * SECOND_NS);
+        assert_eq!(closed_at(129), [false, false], "both may be between two polls");
+        assert_eq!(closed_at(140), [true, false], "one frees enough");
+        crowd.iter().for_each(|one| one.holds_no_answer());
+        assert_eq!(broker.responses.covered_bytes(), 0);
     });
 }
 

@@ -2,11 +2,7 @@
 
 use std::rc::Rc;
 
-use millrace_engine::io::{
-    Clock,
-    buf::{Chain, Pool},
-    race,
-};
+use millrace_engine::io::{Clock, buf::Chain, race};
 
 use super::{Queued, Shared, Work};
 use crate::{handler, limits, wire::ApiId};
@@ -17,7 +13,7 @@ pub(super) async fn run(shared: Rc<Shared>) {
         let answered = answer(&shared, api, work).await;
         shared.answered(bytes);
         let sent = match answered {
-            Some(Some(answer)) => send(&shared, answer).await,
+            Some(Some(answer)) => send(&shared, api, answer).await,
             // Acks 0: nothing is sent, and nothing went wrong.
             Some(None) => true,
             None => false,
@@ -73,13 +69,15 @@ async fn answer(shared: &Rc<Shared>, api: ApiId, work: Work) -> Option<Option<Ch
 }
 
 /// Sends an answer piece by piece, and lets go of each that the client has taken.
-async fn send(shared: &Rc<Shared>, answer: Chain) -> bool {
-    let (env, pool) = (shared.broker.shard.env(), shared.broker.shard.pool());
+async fn send(shared: &Rc<Shared>, api: ApiId, answer: Chain) -> bool {
+    let env = shared.broker.shard.env();
     let Some(mut left) = shared.probe.rest_of(answer) else { return false };
+    if matches!(api, ApiId::Fetch | ApiId::ShareFetch) {
+        left = shared.begin_records(left, env.monotonic_ns());
+    }
     while !left.is_empty() {
-        let piece_bytes = piece_bytes(pool);
-        shared.unsent(&left, piece_bytes, env.monotonic_ns());
-        let count = left.len().min(piece_bytes);
+        shared.unsent(&left, env.monotonic_ns());
+        let count = left.len().min(limits::SEND_PIECE_BYTES);
         let sent = if count == left.len() {
             shared.send(&left).await
         } else {
@@ -92,9 +90,4 @@ async fn send(shared: &Rc<Shared>, answer: Chain) -> bool {
     }
     shared.holds_no_answer();
     left.is_empty()
-}
-
-/// How much the client has to take before it is seen to take anything, in bytes.
-pub(super) fn piece_bytes(pool: &Pool) -> usize {
-    if pool.leaves_reserve(0) { limits::SEND_PIECE_BYTES } else { limits::SEND_PIECE_SHORT_BYTES }
 }

@@ -42,7 +42,10 @@ pub(crate) use self::{
     api::sasl::step as sasl_step,
     controller::{Controller, ControllerState},
     shared::{
-        disk_queues::DiskQueues, internal_topics::is_internal, login_turns::LoginTurns,
+        disk_queues::DiskQueues,
+        internal_topics::is_internal,
+        login_turns::LoginTurns,
+        response_budgets::{ReadSpeed, ResponseBudgets},
         semaphore::Permit,
     },
 };

@@ -5,5 +5,6 @@
 //! `docs/reference/rust-api.md`.
 
 pub(crate) mod api_key;
+pub(crate) mod limits;
 pub(crate) mod renamed;
 pub(crate) mod tables;

@@ -12,7 +12,7 @@ use millrace_tests::{
     bystander::{self, BUDGET_BYTES, REST_BYTES},
     kernel::{self, Confinement},
     random::Random,
-    speed::{self, TIMEOUT},
+    speed::TIMEOUT,
     wire::{self, ApiKey, Connection, Writer},
 };
 
@@ -443,40 +443,6 @@ fn a_frame_that_trickles_meets_its_deadline() {
         let _ = stream.write_all(&[*bytes.next().expect("a long frame")]);
     }
     link.api_versions().expect("an idle connection stays");
-}
-
-/// Answers that nobody takes give way long before `connections.max.idle.ms`, and a reader that is
-/// slow but reads is not touched.
-#[test]
-fn answers_that_nobody_takes_give_way() {
-    const DEAF: usize = 12;
-    let options = Options::default().with("millrace.buffer.bytes", &BUDGET_BYTES.to_string());
-    let broker = Broker::start(options.with_shards(1));
-    let mut link = write_records(&broker, 10);
-    let frame = wire::request(1, 4, 1, &fetch_of_records());
-    let ask = |_| {
-        let mut stream = TcpStream::connect(broker.address()).expect("it accepts");
-        stream.write_all(&frame.repeat(8)).expect("sent");
-        stream
-    };
-    let _deaf: Vec<TcpStream> = (0..DEAF).map(ask).collect();
-    let mut slow = Connection::open(broker.address()).expect("it answers");
-    slow.api_versions().expect("all earlier connections have been accepted");
-    // A stall of the host would make this client too slow, and the broker would rightly close it.
-    if speed::is_checked() {
-        slow.send(ApiKey::Fetch, 4, &fetch_of_records()).expect("sent");
-    }
-    let begun = Instant::now();
-    // A response has 8.6 MiB, of which the kernel takes about 4. A quarter of the budget is 8 MiB,
-    // so at most one of the clients that do not read stays.
-    while connections(&broker) > 3 {
-        assert!(begun.elapsed() < TIMEOUT, "{} are open", connections(&broker));
-        if speed::is_checked() {
-            (&mut slow.stream()).read_exact(&mut [0; 32 << 10]).expect("it is still answered");
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
-    write_record(&mut link);
 }
 
 /// What lies behind requests that wait was counted nowhere: few clients held all buffers, for as

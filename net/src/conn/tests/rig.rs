@@ -11,13 +11,13 @@ use std::{
 use millrace_engine::{
     config::BrokerConfig,
     io::{
-        buf::{Pool, TailBuf},
+        buf::Pool,
         file::RealDisk,
         health::DiskHealth,
         probe,
         runtime::{RuntimeOptions, ShardContext, run_shards},
     },
-    limits::{BUFFER_CLASS_BYTES, FRAME_CAP_BYTES},
+    limits::FRAME_CAP_BYTES,
     meta::{Command, Image, MetaHandle, NewTopic, writer},
     shard::{
         LogDirectory, Shard, ShardSetup,
@@ -93,7 +93,7 @@ async fn broker(context: ShardContext<ShardMessage>, start: Start) -> Broker {
     let directory = LogDirectory::new(&context.env, &context.pool, path, disk, DiskHealth::new());
     let setup =
         ShardSetup::new(context.id, 1, context.env, context.pool, vec![directory], start.image);
-    let shard = Shard::start_with(setup, context.mesh, None);
+    let shard = Shard::start_with(setup, context.mesh, None).await;
     let settings = Settings {
         frame_cap_bytes: FRAME_CAP_BYTES,
         idle_timeout: Duration::from_secs(600),
@@ -103,7 +103,8 @@ async fn broker(context: ShardContext<ShardMessage>, start: Start) -> Broker {
     let listener =
         Advertised { listener: "PLAINTEXT".to_owned(), host: "localhost".to_owned(), port: 1 };
     Broker {
-        shard: shard.await,
+        responses: crate::handler::ResponseBudgets::new(shard.pool()),
+        shard,
         meta: start.meta,
         quorum: None,
         published: Arc::new(AtomicU64::new(0)),
@@ -150,10 +151,4 @@ pub fn idle(connections: &Rc<Connections>, count: usize) -> (TcpStream, Vec<Rc<S
         Shared::new(connections, arrival(socket))
     };
     (client, (0..count).map(one).collect())
-}
-
-/// All buffers of a pool.
-pub fn hoard(pool: &Pool) -> Vec<TailBuf> {
-    let classes = BUFFER_CLASS_BYTES.into_iter().rev();
-    classes.flat_map(|class| std::iter::from_fn(move || pool.take(class))).collect()
 }

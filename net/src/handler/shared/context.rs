@@ -18,9 +18,17 @@ use millrace_engine::{
 };
 
 use super::{
-    decode_budget::DecodedRequests, disk_queues::DiskQueues, login_turns::LoginTurns, nodes::Nodes,
-    producer_ids::ProducerIds, quota_charge::Throttle, retried_batches::RetriedBatches,
-    semaphore::Semaphore, telemetry::ConnectionTelemetry, unrouted_batches::UnroutedBatches,
+    decode_budget::DecodedRequests,
+    disk_queues::DiskQueues,
+    login_turns::LoginTurns,
+    nodes::Nodes,
+    producer_ids::ProducerIds,
+    quota_charge::Throttle,
+    response_budgets::{ReadSpeed, ResponseBudgets},
+    retried_batches::RetriedBatches,
+    semaphore::Semaphore,
+    telemetry::ConnectionTelemetry,
+    unrouted_batches::UnroutedBatches,
     wide_responses::WideResponses,
 };
 use crate::{
@@ -75,6 +83,8 @@ pub struct Broker {
     pub recorder: Rc<Recorder>,
     /// The dead-letter topics that this shard has lately tried to create.
     pub(crate) dead_letter_topics: RefCell<BTreeSet<String>>,
+    /// Memory for fetch responses that are being read or sent.
+    pub(crate) responses: ResponseBudgets,
     /// Memory for records from the bucket in share responses that have not been sent.
     pub(crate) share_downloads: DownloadBudget,
     /// Memory for the watches that connections keep between their fetches.
@@ -116,6 +126,8 @@ pub struct Peer {
     pub throttle: Throttle,
     /// Whether other connections need the memory of its latest fetch soon.
     pub(crate) is_crowding: Cell<bool>,
+    /// Selects the budget of its next fetch response.
+    pub(crate) read_speed: Cell<ReadSpeed>,
     /// Whether it has asked for topics to be deleted; clones share it.
     pub(in crate::handler) has_deleted_topics: Rc<Cell<bool>>,
     /// The partitions whose last batch it has to retry; clones share them.
@@ -140,6 +152,7 @@ impl Peer {
             address,
             throttle: Throttle::default(),
             is_crowding: Cell::new(false),
+            read_speed: Cell::default(),
             has_deleted_topics: Rc::default(),
             retried_batches: Rc::default(),
             unrouted_batches: Rc::default(),

@@ -20,6 +20,7 @@ pub(super) mod permission;
 pub(super) mod produce_timeout;
 pub(super) mod producer_ids;
 pub(super) mod quota_charge;
+pub(super) mod response_budgets;
 mod retried_batches;
 pub(super) mod semaphore;
 pub(super) mod telemetry;

@@ -36,6 +36,23 @@ fn a_lock_that_expires_before_its_response_is_sent_uses_no_attempt() {
 }
 
 #[test]
+fn a_fetch_locks_less_or_waits_while_memory_is_short() {
+    let options = Options::default().with("millrace.buffer.bytes", "4194304");
+    let (_broker, at) = start_with(options.with("socket.send.buffer.bytes", "65536"), 1, &[]);
+    let job = "v".repeat(900_000);
+    (0..8).for_each(|_| _ = append_records(at, &[("key", &job)]));
+    let work = || {
+        let mut worker = Consumer::new(at);
+        worker.begin_fetch(FOR_EVER_MS);
+        let locked = locks(&worker.fetched_slowly());
+        assert!(matches!(&locked[..], [(it, 1)] if it.end == it.start + 1), "{locked:?}");
+        worker
+    };
+    // Each worker keeps its lock until all have one.
+    thread::scope(|scope| [(); 8].map(|()| scope.spawn(work)).map(|it| it.join().expect("a job")));
+}
+
+#[test]
 fn a_response_takes_only_its_share_of_the_records_that_are_downloaded() {
     const JOBS: i64 = 32;
     let bucket = fresh_folder("bucket");

@@ -13,11 +13,11 @@ use millrace_tests::{
 
 use super::consumer::{Consumer, FOR_EVER_MS};
 
-const TOPIC: &str = "backlog";
-const MIB: i32 = 1 << 20;
+pub(super) const TOPIC: &str = "backlog";
+pub(super) const MIB: i32 = 1 << 20;
 
 /// Appends `count` batches of two records, with `bytes` in each batch.
-fn append(broker: SocketAddr, partition: i32, count: usize, bytes: usize) {
+pub(super) fn append(broker: SocketAddr, partition: i32, count: usize, bytes: usize) {
     let value = "v".repeat(bytes / 2);
     let body = produce_body(TOPIC, partition, &batch((-1, -1), &[("a", &value), ("b", &value)]));
     let mut producer = Connection::open(broker).expect("it accepts");
@@ -27,7 +27,7 @@ fn append(broker: SocketAddr, partition: i32, count: usize, bytes: usize) {
     }
 }
 
-fn start(options: Options, partitions: i32, topic: &[(&str, &str)]) -> Broker {
+pub(super) fn start(options: Options, partitions: i32, topic: &[(&str, &str)]) -> Broker {
     let broker = Broker::start(options.with("millrace.scrub.bytes.per.second", "0"));
     let mut admin = Connection::open(broker.address()).expect("it accepts");
     admin.create_topic_with(TOPIC, partitions, topic).expect("created");

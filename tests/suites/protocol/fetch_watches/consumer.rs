@@ -1,7 +1,11 @@
 //! A consumer that sends one Fetch at a time, with a session like the Java client or without one
 //! like librdkafka.
 
-use std::{collections::BTreeMap, net::SocketAddr};
+use std::{
+    collections::BTreeMap,
+    io::Read,
+    net::{SocketAddr, TcpStream},
+};
 
 use millrace_engine::{
     batch::Header,
@@ -39,6 +43,7 @@ pub(super) struct Consumer {
     /// What the session has last told of each partition, without records.
     known: BTreeMap<Key, Told>,
     fetches: usize,
+    rotates: bool,
     rack: &'static str,
     max_bytes: i32,
     partition_bytes: i32,
@@ -58,6 +63,7 @@ impl Consumer {
             sent,
             known,
             fetches,
+            rotates: true,
             rack,
             max_bytes,
             partition_bytes,
@@ -70,6 +76,14 @@ impl Consumer {
 
     pub(super) fn in_rack(self, rack: &'static str) -> Self {
         Self { rack, ..self }
+    }
+
+    pub(super) fn in_fixed_order(self) -> Self {
+        Self { rotates: false, ..self }
+    }
+
+    pub(super) fn stream(&self) -> &TcpStream {
+        self.connection.stream()
     }
 
     pub(super) fn positions(&self) -> &BTreeMap<Key, i64> {
@@ -88,7 +102,7 @@ impl Consumer {
         let is_new = |it: &(&Key, &i64)| self.sent.get(it.0) != Some(it.1);
         let mut asked: Vec<_> = self.positions.iter().filter(is_new).collect();
         // librdkafka begins each request with another partition.
-        let first = self.fetches % asked.len().max(1);
+        let first = if self.rotates { self.fetches % asked.len().max(1) } else { 0 };
         asked.rotate_left(first);
         let partitions: Vec<_> = asked
             .iter()
@@ -122,7 +136,23 @@ impl Consumer {
     /// The state of every partition, from this response or an earlier one of its session.
     pub(super) fn fetched(&mut self) -> BTreeMap<Key, Told> {
         let frame = self.connection.receive_frame().expect("the fetch is woken").expect("open");
-        let frame = Chain::from(Slice::copy_of(&frame));
+        self.learn(&frame)
+    }
+
+    /// As [`Consumer::fetched`], but it calls `wait` before each `bytes` that it reads.
+    pub(super) fn fetched_slowly(&mut self, bytes: usize, wait: impl Fn()) -> BTreeMap<Key, Told> {
+        let mut length = [0; 4];
+        self.stream().read_exact(&mut length).expect("the connection is open");
+        let mut frame = vec![0; u32::from_be_bytes(length) as usize];
+        for part in frame.chunks_mut(bytes) {
+            wait();
+            self.stream().read_exact(part).expect("the connection is open");
+        }
+        self.learn(&frame)
+    }
+
+    fn learn(&mut self, frame: &[u8]) -> BTreeMap<Key, Told> {
+        let frame = Chain::from(Slice::copy_of(frame));
         let response = FetchRequest::read_response(&frame, VERSION).expect("a valid response").1;
         assert_eq!(response.error_code, ErrorCode::None);
         let (mut all, mut topic) = (std::mem::take(&mut self.known), "");

@@ -36,6 +36,13 @@ impl Counters {
         names.map(|name| values(&page, name).map(count).sum())
     }
 
+    /// The highest value of any shard.
+    pub(crate) fn highest(&self, name: &str) -> u64 {
+        self.next_page();
+        let page = self.next_page();
+        values(&page, name).map(|it| it.parse().expect(it)).max().expect(name)
+    }
+
     fn next_page(&self) -> String {
         let asked = Instant::now();
         eventually("each shard reports", || {

@@ -4,6 +4,7 @@ mod backlog;
 mod consumer;
 pub(crate) mod counters;
 mod model;
+mod slow_consumers;
 
 use millrace_tests::{
     broker::{Broker, Options},

@@ -57,6 +57,7 @@ pub(in crate::handler) async fn fetch(call: Call<'_>) -> Option<Chain> {
     let mut watched = kept.unwrap_or_else(|| {
         Box::new(Watched { watch: call.broker.shard.fetch_watch(), followed: None })
     });
+    watched.watch.set_budget(call.broker.responses.of(call.peer.read_speed.get()).clone());
     let plan = match &session_use {
         SessionUse::Next(active) => Plan::of_session(&call, &request, active, &mut watched),
         _ => Plan::of_request(&call, &request, &mut watched),

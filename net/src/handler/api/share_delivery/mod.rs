@@ -159,6 +159,7 @@ async fn fetch(
         broker.settings.fetch_max_bytes.min(call.quota.most_bytes(broker) / SHARE_QUOTA_DIVISOR);
     limits.max_bytes = limits.max_bytes.min(most_bytes);
     limits.min_bytes = limits.min_bytes.min(limits.max_bytes);
+    session.holder.set_budget(broker.responses.of(call.peer.read_speed.get()).clone());
     let wait = until.saturating_sub(now(call));
     let (receipt, mut is_whole) = (Receipt::new(&broker.share_downloads), true);
     for (id, outcome) in session.holder.fetch_to_send(&wanted, limits, wait, &receipt).await {
