@@ -2,6 +2,7 @@
 //! responds. Only the kernel touches their bytes, so an unoptimized build is fast enough.
 
 use std::{
+    collections::VecDeque,
     fs::{self, File},
     io,
     os::unix::fs::FileExt,
@@ -76,7 +77,7 @@ impl Device {
         let shared = Arc::new(Shared { image, created: Instant::now(), state });
         let (responses, waiting) = mpsc::sync_channel(QUEUE_DEPTH.into());
         let responder = shared.clone();
-        thread::spawn(move || responder.respond(waiting));
+        thread::spawn(move || responder.respond(&waiting));
         let served = Served { shared: shared.clone(), size, responses };
         Ok(Self { shared, _mounted: fuser::spawn_mount(served, path, &Config::default())? })
     }
@@ -91,36 +92,44 @@ impl Shared {
         self.state.lock().expect("counting does not panic")
     }
 
-    fn respond(&self, waiting: Receiver<(Duration, Response)>) {
+    /// Sends each response when it is due, the earliest first.
+    fn respond(&self, arrivals: &Receiver<(Duration, Response)>) {
         let _only_less_exact = remove_timer_slack();
-        let mut buffer = Vec::new();
-        for (due, response) in waiting {
-            let wait = || {
-                thread::sleep(due.saturating_sub(self.created.elapsed()));
-                self.state().in_flight -= 1;
+        let mut waiting = VecDeque::<(Duration, Response)>::new();
+        // The first response's bytes are read before it is due.
+        let (mut buffer, mut loaded) = (Vec::new(), None);
+        loop {
+            let arrival = match waiting.front() {
+                Some((due, first)) => {
+                    loaded.get_or_insert_with(|| self.load(first, &mut buffer));
+                    arrivals.recv_timeout(due.saturating_sub(self.created.elapsed())).ok()
+                }
+                None => arrivals.recv().ok(),
             };
-            match response {
-                Response::Read { reply, offset, bytes } => {
-                    if buffer.len() < bytes as usize {
-                        buffer = vec![0; bytes as usize];
-                    }
-                    let read = self.image.read_at(&mut buffer[..bytes as usize], offset);
-                    wait();
-                    match read {
-                        Ok(bytes) => reply.data(&buffer[..bytes]),
-                        Err(_) => reply.error(Errno::EIO),
-                    }
-                }
-                Response::Write { reply, bytes } => {
-                    wait();
-                    reply.written(bytes);
-                }
-                Response::Flush(reply) => {
-                    wait();
-                    reply.ok();
-                }
+            if let Some((due, response)) = arrival {
+                let position = waiting.partition_point(|(other, _)| *other <= due);
+                waiting.insert(position, (due, response));
+                loaded = loaded.filter(|_| position > 0);
+                continue;
+            }
+            let Some((_, response)) = waiting.pop_front() else { return };
+            self.state().in_flight -= 1;
+            match (response, loaded.take()) {
+                (Response::Read { reply, .. }, Some(Ok(bytes))) => reply.data(&buffer[..bytes]),
+                (Response::Read { reply, .. }, _) => reply.error(Errno::EIO),
+                (Response::Write { reply, bytes }, _) => reply.written(bytes),
+                (Response::Flush(reply), _) => reply.ok(),
             }
         }
+    }
+
+    /// Reads the bytes of a response into the start of `buffer`, and returns their count.
+    fn load(&self, response: &Response, buffer: &mut Vec<u8>) -> io::Result<usize> {
+        let Response::Read { offset, bytes, .. } = *response else { return Ok(0) };
+        if buffer.len() < bytes as usize {
+            *buffer = vec![0; bytes as usize];
+        }
+        self.image.read_at(&mut buffer[..bytes as usize], offset)
     }
 }
 

@@ -17,8 +17,8 @@ use millrace_tests::{
 /// remove the device with its data. This needs root.
 #[derive(Parser)]
 struct Flags {
-    /// `server` or `basic`, optionally with other figures, as in
-    /// basic,latency_us=5000,requests_per_s=600,mb_per_s=25,flush_us=500
+    /// `server`, `basic` or `uneven`, optionally with other figures, as in
+    /// basic,latency_us=5000,requests_per_s=600,mb_per_s=25,flush_us=500,p99_percent=320,seed=1
     device: Model,
     #[arg(value_parser = ["ext4", "xfs"])]
     file_system: String,
