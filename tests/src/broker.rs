@@ -414,10 +414,16 @@ fn profile_dir() -> PathBuf {
     if inner { folder.parent().unwrap_or(folder).to_path_buf() } else { folder.to_path_buf() }
 }
 
+static BINARY: OnceLock<PathBuf> = OnceLock::new();
+
+/// Makes [`binary`] return `path`. Panics after its first call.
+pub fn choose_binary(path: &Path) {
+    BINARY.set(path.to_owned()).expect("no binary is in use yet");
+}
+
 /// The `millrace` binary: `MILLRACE_BIN`, or the one of this build, made now if it is stale.
 #[must_use]
 pub fn binary() -> &'static Path {
-    static BINARY: OnceLock<PathBuf> = OnceLock::new();
     BINARY.get_or_init(|| {
         if let Some(path) = std::env::var_os("MILLRACE_BIN") {
             return PathBuf::from(path);

@@ -36,6 +36,11 @@ class Ledger {
         numbers.set(number);
     }
 
+    /** After the pass, allows a record to be missing because it was never acknowledged. */
+    void excuse(int partition, int producer, int number) {
+        numbers(partition, producer).set(number);
+    }
+
     /** Checks that the pass has seen exactly the records that a producer has sent. */
     void expect(int partition, int producer, int sent) {
         var numbers = numbers(partition, producer);

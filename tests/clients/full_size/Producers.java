@@ -41,9 +41,7 @@ class Producers {
         this.count = 2 * pairs;
         this.sizes = sizes;
         this.mayRetry = mayRetry;
-        var command = new ArrayList<>(List.of(
-                System.getProperty("python"), System.getProperty("script"), Run.BOOTSTRAP,
-                topic.name(), "" + topic.partitions(), sizes.toString()));
+        var arguments = new ArrayList<>(List.of(sizes.toString()));
         for (int pair = 0; pair < pairs; pair++) {
             int id = 2 * pair;
             var settings = settingsOfPair.apply(pair);
@@ -53,10 +51,9 @@ class Producers {
                 continue;
             }
             var words = settings.entrySet().stream().map(Object::toString);
-            command.add(words.collect(Collectors.joining(" ")));
+            arguments.add(words.collect(Collectors.joining(" ")));
         }
-        var python = new ProcessBuilder(command).redirectError(ProcessBuilder.Redirect.INHERIT);
-        var process = python.start();
+        var process = Run.python("producers.py", topic, arguments);
         librdkafka = new PrintStream(process.getOutputStream(), true);
         threads.add(Run.start(() -> follow(process)));
     }
@@ -149,7 +146,7 @@ class Producers {
     }
 
     /** Producer 0 sends its first record again instead of its second. Producer 2 swaps the two. */
-    private static int planted(int id, int number) {
+    static int planted(int id, int number) {
         return id > 2 || number > 1 ? number : id == 0 ? 0 : 1 - number;
     }
 }

@@ -1,6 +1,7 @@
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.function.Consumer;
 import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.OffsetSpec;
 
@@ -9,7 +10,8 @@ class Reader {
     volatile long records;
     private volatile long longestPauseMs;
     private volatile long[] endOffsets;
-    private final Producers producers;
+    private final Topic topic;
+    private final Consumer<Ledger> check;
     private final Ledger ledger;
     private final Thread thread;
 
@@ -19,9 +21,20 @@ class Reader {
     }
 
     Reader(Producers producers, Map<String, ?> group, long[] startOffsets) {
-        this.producers = producers;
-        ledger = new Ledger(producers.topic, startOffsets);
-        thread = Run.start(() -> read(group));
+        this(producers.topic, producers::check, group, startOffsets);
+    }
+
+    /** At the end, `check` compares the accounts with what was sent. */
+    Reader(Topic topic, Consumer<Ledger> check, Map<String, ?> settings, long[] startOffsets) {
+        this.topic = topic;
+        this.check = check;
+        ledger = new Ledger(topic, startOffsets);
+        thread = Run.start(() -> read(settings));
+    }
+
+    /** The pass has seen all records before this offset. */
+    long position(int partition) {
+        return ledger.nextOffset(partition);
     }
 
     /** The longest time between two polls that returned records. */
@@ -31,9 +44,9 @@ class Reader {
 
     /** After the producers have finished, reads to the end and checks the accounts. */
     void finish() throws Exception {
-        endOffsets = producers.topic.offsets(OffsetSpec.latest());
-        Run.await(producers.topic.name() + " is read", () -> !thread.isAlive());
-        producers.check(ledger);
+        endOffsets = topic.offsets(OffsetSpec.latest());
+        Run.await(topic.name() + " is read", () -> !thread.isAlive());
+        check.accept(ledger);
     }
 
     private boolean isAtEnd() {
@@ -42,12 +55,13 @@ class Reader {
                 && IntStream.range(0, ends.length).allMatch(i -> ledger.nextOffset(i) >= ends[i]);
     }
 
-    private void read(Map<String, ?> group) {
-        try (var consumer = Run.consumer(group)) {
-            if (group.isEmpty()) {
-                consumer.assign(producers.topic.all());
+    private void read(Map<String, ?> settings) {
+        boolean hasGroup = settings.containsKey("group.id");
+        try (var consumer = Run.consumer(settings)) {
+            if (!hasGroup) {
+                consumer.assign(topic.all());
             } else {
-                consumer.subscribe(List.of(producers.topic.name()));
+                consumer.subscribe(List.of(topic.name()));
             }
             for (long readAt = Run.nowMs(), committedAt = readAt; !isAtEnd(); ) {
                 var polled = consumer.poll(Duration.ofMillis(200));
@@ -63,7 +77,7 @@ class Reader {
                 }
                 readAt = Run.nowMs();
                 records += polled.count();
-                if (!group.isEmpty() && readAt - committedAt > 1000) {
+                if (hasGroup && readAt - committedAt > 1000) {
                     consumer.commitSync();
                     committedAt = Run.nowMs();
                 }

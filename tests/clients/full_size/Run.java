@@ -1,4 +1,6 @@
+import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -45,10 +47,10 @@ public class Run {
     public static void main(String[] arguments) {
         new Random(0).nextBytes(NOISE);
         start(() -> {
-            if (Boolean.getBoolean("overload")) {
-                new Overload().run();
-            } else {
-                new FullSize().run();
+            switch (System.getProperty("run")) {
+                case "Overload" -> new Overload().run();
+                case "Backlog", "BacklogBasic" -> new Backlog().run();
+                default -> new FullSize().run();
             }
             exit(0);
         });
@@ -66,6 +68,15 @@ public class Run {
         });
         thread.start();
         return thread;
+    }
+
+    /** Starts a script of this folder. Its first arguments are BOOTSTRAP TOPIC PARTITIONS. */
+    static Process python(String script, Topic topic, List<String> arguments) throws IOException {
+        var command = new ArrayList<>(List.of(
+                System.getProperty("python"), System.getProperty("sources") + "/" + script,
+                BOOTSTRAP, topic.name(), "" + topic.partitions()));
+        command.addAll(arguments);
+        return new ProcessBuilder(command).redirectError(ProcessBuilder.Redirect.INHERIT).start();
     }
 
     private static synchronized void exit(int code) {

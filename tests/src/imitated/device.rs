@@ -5,7 +5,7 @@ use std::{
     collections::VecDeque,
     fs::{self, File},
     io,
-    os::unix::fs::FileExt,
+    os::unix::fs::{FileExt, MetadataExt},
     path::Path,
     sync::{
         Arc, Mutex, MutexGuard,
@@ -80,6 +80,10 @@ impl Device {
         thread::spawn(move || responder.respond(&waiting));
         let served = Served { shared: shared.clone(), size, responses };
         Ok(Self { shared, _mounted: fuser::spawn_mount(served, path, &Config::default())? })
+    }
+
+    pub(super) fn backing_bytes(&self) -> io::Result<u64> {
+        Ok(self.shared.image.metadata()?.blocks() * 512)
     }
 
     pub(super) fn take_counters(&self) -> Counters {

@@ -6,6 +6,7 @@
 
 mod device;
 mod model;
+mod volume;
 
 use std::{
     io::{BufRead, BufReader},
@@ -15,7 +16,7 @@ use std::{
 };
 
 use self::device::Device;
-pub use self::{device::Counters, model::Model};
+pub use self::{device::Counters, model::Model, volume::Volume};
 use crate::{install::Outcome, power::run};
 
 /// Mounts, prints the loop device, and undoes everything when its input ends. A loop device keeps

@@ -58,14 +58,16 @@ impl Installation {
     /// Starts the clients of `run`.
     pub fn start(&self, run: Run, arguments: &Arguments, bootstrap: &str) -> Outcome<Clients> {
         let mut java = Command::new("java");
-        java.args(["-XX:+UseParallelGC", "-XX:+ExitOnOutOfMemoryError", "-Xms3g", "-Xmx3g"]);
+        java.args(if run.is_backlog() { ["-Xms1g", "-Xmx1g"] } else { ["-Xms3g", "-Xmx3g"] });
+        java.args(["-XX:+UseParallelGC", "-XX:+ExitOnOutOfMemoryError"]);
         java.args([
             format!("-Dbootstrap={bootstrap}"),
             format!("-Dpercent={}", arguments.percent),
             format!("-Dplant={}", arguments.plant_faults),
-            format!("-Doverload={}", run == Run::Overload),
+            format!("-Drun={run:?}"),
+            format!("-Dseconds={}", arguments.seconds),
             format!("-Dpython={}", self.python.display()),
-            format!("-Dscript={}", sources().join("producers.py").display()),
+            format!("-Dsources={}", sources().display()),
         ]);
         java.args(["-cp", &self.class_path, "Run"]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let cgroup = Cgroup::with_cpu_weight(CPU_WEIGHT).ok_or("cannot share the CPUs")?;

@@ -10,6 +10,7 @@ mod nodes;
 
 use std::{
     collections::BTreeSet,
+    path::PathBuf,
     process::ExitCode,
     sync::mpsc::RecvTimeoutError,
     time::{Duration, Instant},
@@ -17,7 +18,7 @@ use std::{
 
 use clap::{Parser, ValueEnum};
 use clients::{Clients, Installation};
-use millrace_tests::{install::Outcome, kernel};
+use millrace_tests::{broker, install::Outcome, kernel};
 use nodes::Nodes;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
@@ -35,10 +36,28 @@ enum Run {
     Single,
     /// 5 GB on each of three nodes with 2 GiB
     Cluster,
-    /// Three times the peak throughput of one node with 1 GiB
+    /// Three times the peak throughput of one node with 1 GiB, and then both backlog runs
     Overload,
+    /// Default Java and librdkafka producers with an endless backlog, on three nodes with 2 GiB
+    Backlog,
+    /// The same on imitated basic volumes
+    BacklogBasic,
     /// 10,000 partitions, 20,000 groups and 1,000 producers on three nodes with 4 GiB
     Counts,
+}
+
+impl Run {
+    /// The runs that this name on the command line stands for.
+    fn parts(&self) -> &[Self] {
+        match self {
+            Self::Overload => &[Self::Overload, Self::Backlog, Self::BacklogBasic],
+            _ => std::slice::from_ref(self),
+        }
+    }
+
+    fn is_backlog(self) -> bool {
+        matches!(self, Self::Backlog | Self::BacklogBasic)
+    }
 }
 
 /// Checks brokers at full size and under overload. Needs root, Java, Maven, Python and 20 GB of
@@ -51,6 +70,12 @@ struct Arguments {
     /// Scale the data, the segments and the time of the overload down to this percentage
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(2..=100))]
     percent: u64,
+    /// How long the producers of each backlog run send, before --percent
+    #[arg(long, default_value_t = 180, value_parser = clap::value_parser!(u16).range(1..))]
+    seconds: u16,
+    /// The broker to check [default: MILLRACE_BIN, or this build]
+    #[arg(long, value_parser = |path: &str| std::fs::canonicalize(path))]
+    broker_binary: Option<PathBuf>,
     /// Have the clients drop, repeat and swap records, and fail unless the accounting reports that
     #[arg(long)]
     plant_faults: bool,
@@ -59,7 +84,10 @@ struct Arguments {
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let mut code = ExitCode::SUCCESS;
-    for run in &arguments.runs {
+    if let Some(path) = &arguments.broker_binary {
+        broker::choose_binary(path);
+    }
+    for run in arguments.runs.iter().flat_map(Run::parts) {
         let started = Instant::now();
         let say = |text: &str| {
             let seconds = started.elapsed().as_secs();
@@ -97,7 +125,7 @@ fn check(run: Run, arguments: &Arguments, say: &dyn Fn(&str)) -> Outcome<()> {
     let problems = problems?;
     let planted = match (arguments.plant_faults, run) {
         (false, _) => &PLANTED[..0],
-        (true, Run::Overload) => &PLANTED[..3],
+        (true, Run::Overload | Run::Backlog | Run::BacklogBasic) => &PLANTED[..3],
         (true, _) => &PLANTED[..],
     };
     if problems != planted.iter().map(ToString::to_string).collect::<BTreeSet<_>>() {

@@ -14,6 +14,7 @@ use millrace_tests::{
     broker::fresh_folder,
     cgroup::Cgroup,
     cluster::{Cluster, Node},
+    imitated::{Model, Volume},
     install::Outcome,
     kernel,
     port::free_port,
@@ -22,6 +23,10 @@ use millrace_tests::{
 use crate::Run;
 
 const METRICS: &str = "millrace.metrics.listener";
+const ISR_SHRINKS: &str = "millrace_isr_shrinks_total";
+
+/// The size of each imitated volume.
+const VOLUME_MIB: u32 = 6 << 10;
 
 /// With their defaults, retention would hardly run before the load ends.
 const TIMERS: [(&str, &str); 2] =
@@ -71,11 +76,12 @@ impl Usage {
         };
         format!(
             "peak {} MiB resident, {} in the cgroup; {:.0} s of CPU; {} compactions; \
-             {} turns over 10 ms, {} over 100 ms, longest {:.0} ms",
+             {} ISR shrinks; {} turns over 10 ms, {} over 100 ms, longest {:.0} ms",
             self.peak_resident_bytes >> 20,
             self.cgroup.peak_bytes().map_or("unknown".into(), |it| (it >> 20).to_string()),
             self.sum("process_cpu_seconds_total"),
             self.sum("millrace_compactions_total"),
+            self.sum(ISR_SHRINKS),
             turns_over("0.01"),
             turns_over("0.1"),
             1e3 * self.longest_turn_seconds(),
@@ -83,10 +89,11 @@ impl Usage {
     }
 }
 
-/// The running brokers. Field order matters: they end before their cgroups are removed.
+/// The running brokers. Field order matters: they end before their cgroups and volumes do.
 pub struct Nodes {
     cluster: Cluster,
     usages: Vec<Usage>,
+    volumes: Vec<Volume>,
     peak_disk_bytes: u64,
     peak_connections: f64,
 }
@@ -96,21 +103,27 @@ impl Nodes {
     pub fn start(run: Run, percent: u64) -> Outcome<Self> {
         let (count, limit_bytes, timers) = match run {
             Run::Single => (1, 2 << 30, &TIMERS[..]),
-            Run::Cluster => (3, 2 << 30, &TIMERS[..]),
+            Run::Cluster | Run::Backlog | Run::BacklogBasic => (3, 2 << 30, &TIMERS[..]),
             Run::Overload => (1, 1 << 30, &TIMERS[..]),
             Run::Counts => (3, 4 << 30, &[][..]),
         };
         let mut cluster = Cluster::configure(&vec!["127.0.0.1"; count], count, timers);
-        let mut usages = Vec::new();
+        let (mut usages, mut volumes) = (Vec::new(), Vec::new());
         for node in cluster.nodes() {
             let cgroup = Cgroup::with_memory_limit(limit_bytes).ok_or("cannot limit memory")?;
             cgroup.forbid_swap()?;
             let procs = cgroup.confinement().cgroup_procs.ok_or("no cgroup")?;
             node.launch_with(&["sh", "-c", r#"echo $$ > "$0" && exec "$@""#, procs.to_str()?]);
             configure(node, run, percent);
+            if run == Run::BacklogBasic {
+                // Three volumes would not fit in memory.
+                let backing = fresh_folder("backing");
+                volumes.push(Volume::attach(node, Model::BASIC, VOLUME_MIB, backing.path())?);
+            }
             usages.push(Usage { cgroup, peak_resident_bytes: 0, pages: vec![String::new()] });
         }
-        let mut nodes = Self { cluster, usages, peak_disk_bytes: 0, peak_connections: 0.0 };
+        let mut nodes =
+            Self { cluster, usages, volumes, peak_disk_bytes: 0, peak_connections: 0.0 };
         nodes.cluster.start_all();
         nodes.cluster.wait_for_brokers();
         Ok(nodes)
@@ -137,9 +150,14 @@ impl Nodes {
     /// Measures all nodes. Fails if one has ended.
     pub fn sample(&mut self) -> Outcome<()> {
         self.check_alive()?;
-        let (mut disk_bytes, mut connections) = (0, 0.0);
+        let mut disk_bytes =
+            self.volumes.iter().map(Volume::backing_bytes).sum::<io::Result<u64>>()?;
+        let mut connections = 0.0;
         for (node, usage) in self.cluster.nodes().iter().zip(&mut self.usages) {
-            disk_bytes += allocated_bytes(node.data_dir());
+            // This process serves the volumes, so it must not use their files.
+            if self.volumes.is_empty() {
+                disk_bytes += allocated_bytes(node.data_dir());
+            }
             let resident_bytes = kernel::peak_resident_bytes(node.pid()).unwrap_or(0);
             usage.peak_resident_bytes = usage.peak_resident_bytes.max(resident_bytes);
             if let (Ok(page), Some(latest)) = (scrape(node), usage.pages.last_mut()) {
@@ -201,6 +219,7 @@ impl Nodes {
         }
         let (connections_min, failures) = match run {
             Run::Overload => (1000.0, "millrace_request_errors_total{api=\"Produce\""),
+            Run::Backlog | Run::BacklogBasic => (0.0, ISR_SHRINKS),
             Run::Counts => (0.0, "millrace_compaction_failures_total"),
             _ => (500.0, "millrace_compaction_failures_total"),
         };
@@ -232,9 +251,9 @@ impl Nodes {
 fn configure(node: &mut Node, run: Run, percent: u64) {
     node.set(METRICS, &format!("127.0.0.1:{}", free_port()));
     node.unset("millrace.shards");
-    if run == Run::Cluster {
+    if run == Run::Cluster || run.is_backlog() {
         node.set("min.insync.replicas", "2");
-        // Three copies of the segments that compaction has replaced would need too much disk.
+        // Three copies of the replaced or deleted segments would need too much disk.
         node.set("log.segment.delete.delay.ms", "0");
     } else if run != Run::Counts {
         for name in ["process.roles", "controller.quorum.voters", "controller.listener.names"] {
