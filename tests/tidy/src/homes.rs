@@ -141,6 +141,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/suites/protocol/fetch_watches/counters.rs",
             "tests/suites/node/monitoring/",
             "tests/suites/node/larger_hosts/counts.rs",
+            "tests/suites/cluster/bulk_load/rig.rs",
             "tests/suites/protocol/overload.rs",
             "tests/suites/coordinators/share_delivery/rules.rs",
         ],
