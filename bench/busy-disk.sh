@@ -28,8 +28,8 @@
 #   PREHEAT        seconds of load after each start of Kafka (5)
 #   MILLRACE_SETTINGS, KAFKA_SETTINGS   further NAME=VALUE, separated by spaces
 set -euo pipefail
-# shellcheck source=bench/harness.sh
-source "$(dirname "$(realpath "$0")")/harness.sh"
+# shellcheck source=bench/disk-harness.sh
+source "$(dirname "$(realpath "$0")")/disk-harness.sh"
 export LC_ALL=C
 known='replay|catchup|compaction|shards|read|distant'
 usage="usage: busy-disk.sh OUT [$known]..."
@@ -41,21 +41,12 @@ for name in "${rows[@]}"; do [[ $name =~ ^($known)$ ]] || fail "$usage"; done
 read -ra brokers <<< "${BROKERS:-millrace kafka}"
 for name in "${brokers[@]}"; do [[ $name =~ ^(millrace|kafka)$ ]] || fail "unknown broker $name"; done
 read -ra devices <<< "${DEVICES:-basic server}"
-read -ra our_settings <<< "millrace.shards.share.cpus=true ${MILLRACE_SETTINGS:-}"
-read -ra kafka_settings <<< "${KAFKA_SETTINGS:-}"
-millrace=${MILLRACE_BIN:-millrace} imitated=${IMITATED_BIN:-imitated_disk} port=${PORT:-9692}
-broker_bin=${BROKER_BIN:-$millrace} runs=${RUNS:-1} duration=${DURATION:-4} shards=${SHARDS:-2}
+imitated=${IMITATED_BIN:-imitated_disk} runs=${RUNS:-1} duration=${DURATION:-4}
 require_programs "$millrace" "$broker_bin" jq python3
 backoff=log.cleaner.backoff.ms=200
 light=(--topic light --partitions 1 --rate 500 --linger-ms 0)
 
 ## Brokers
-
-# Broker, command of `millrace`.
-ask() {
-  "$millrace" "${@:2}" -b "${address[$1]}" < /dev/null &> "$logs/ask.log" ||
-    fail "${*:2:2} has failed on $1: $(tail "$logs/ask.log")"
-}
 
 # Name. Without the record cache, a second replay reads from the device too.
 start_ours() {
@@ -79,31 +70,10 @@ preheat() {
     --linger-ms 0 --warmup 0 --duration "${PREHEAT:-5}" "${@:2}" &> "$logs/bench.log"
 }
 
-# Broker, the address on which nodes listen for each other, the one to which they connect, and the
-# parent of each node's data. The nodes are BROKER-1 and so on.
-start_nodes() {
-  local parents=("${@:4}") first=$((port + 2)) node at voters='' settings
-  [ "$1" = millrace ] || { find_kafka; first=$((first + 3 * ${#parents[@]})); }
-  for at in "${!parents[@]}"; do voters+=,$((at + 1))@$3:$((first + 3 * at + 1)); done
-  for ((node = 1, at = first; node <= ${#parents[@]}; node++, at += 3)); do
-    settings=("node.id=$node" "log.dirs=${parents[node - 1]}/$1-$node"
-      "controller.quorum.voters=${voters#,}" inter.broker.listener.name=NODES
-      "listeners=PLAINTEXT://127.0.0.1:$at,CONTROLLER://$2:$((at + 1)),NODES://$2:$((at + 2))"
-      "advertised.listeners=PLAINTEXT://127.0.0.1:$at,NODES://$3:$((at + 2))"
-      'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,NODES:PLAINTEXT')
-    if [ "$1" = kafka ]; then
-      configure_kafka "$1-$node" "$at" $((at + 1)) "${settings[@]}" "${kafka_settings[@]}"
-      format_kafka "$1-$node"
-      launch_kafka "$1-$node"
-    else
-      configure_kafka "$1-$node" "$at" $((at + 1)) "${settings[@]}" "${our_settings[@]}"
-      start "$1-$node" "$broker_bin" serve --shards "$shards" --config "$work/$1-$node.properties"
-    fi
-  done
-  for ((node = 1; node <= ${#parents[@]}; node++)); do wait_for_kafka "$1-$node"; done
-  wait_for "$1-1" "$millrace" topics create all --replication-factor ${#parents[@]} \
-    --validate-only -b "${address[$1-1]}"
-  preheat "$1-1" --acks 1 --consumers 0 --subscriptions 0 --replication-factor ${#parents[@]}
+# The arguments of `start_nodes`.
+start_warm_nodes() {
+  start_nodes "$@"
+  preheat "$1-1" --acks 1 --consumers 0 --subscriptions 0 --replication-factor $(($# - 3))
 }
 
 # Removes all brokers except the single Kafka.
@@ -122,19 +92,11 @@ fill() {
     --batch-size 64k "${@:3}"
 }
 
-# Broker.
-drop_page_cache() {
-  find "$work/$1"/old-* -name '*.log' -exec python3 -Sc 'import os, sys
-for path in sys.argv[1:]:
-    with open(path) as file:
-        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)' {} +
-}
-
 # Broker. Millrace holds the ends of its logs in memory until a restart.
 empty_caches() {
   [ "$1" = kafka ] || { stop "$1" TERM; start_ours "$1"; }
   sync -f "$work"
-  drop_page_cache "$1"
+  drop_page_cache "$work/$1"
 }
 
 # Partitions, command, arguments. Runs the command in turn for single nodes with such a backlog.
@@ -212,7 +174,7 @@ measure_device() {
 
 # Broker.
 keep_replaying() {
-  while [ -e "$memory/replaying" ]; do consume "$1"; drop_page_cache "$1"; done
+  while [ -e "$memory/replaying" ]; do consume "$1"; drop_page_cache "$work/$1"; done
 }
 
 # A count of sectors. Whether the device has read 5 MB more than that.
@@ -251,7 +213,7 @@ run_catchup() {
 row_catchup() {
   local broker
   for broker in "${brokers[@]}"; do
-    start_nodes "$broker" 127.0.0.1 127.0.0.1 "$memory" "$work"
+    start_warm_nodes "$broker" 127.0.0.1 127.0.0.1 "$memory" "$work"
     ask "$broker-1" topics create light --replica-assignment 1:2 --config min.insync.replicas=2
     ask "$broker-1" topics create old --replica-assignment "$(printf '1,%.0s' {1..47})1"
     fill "$broker-1" 48
@@ -331,7 +293,7 @@ row_distant() {
   kafka_settings=({socket.send,socket.receive,replica.socket.receive}.buffer.bytes=-1
     replica.fetch.{,response.}max.bytes=33554432 num.replica.fetchers=4 "${kafka_settings[@]}")
   for broker in "${brokers[@]}"; do
-    start_nodes "$broker" 192.0.2.1 192.0.2.2 "$work" "$work" "$work"
+    start_warm_nodes "$broker" 192.0.2.1 192.0.2.2 "$work" "$work" "$work"
   done
   alternate "$runs" "${brokers[@]}" -- run_distant
 }
