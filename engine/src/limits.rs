@@ -8,6 +8,7 @@ mod compaction;
 mod growth;
 mod log;
 mod mirror;
+mod overload;
 mod placement;
 mod producers;
 mod responses;
@@ -23,7 +24,7 @@ pub use self::{
     acl::*, cluster::*, compaction::*, log::*, mirror::*, producers::*, responses::*,
     share_groups::*, streams::*, transactions::*,
 };
-pub(crate) use self::{growth::*, placement::*, scheduler::*, tier::*};
+pub(crate) use self::{growth::*, overload::*, placement::*, scheduler::*, tier::*};
 
 pub use crate::released::limits::*;
 

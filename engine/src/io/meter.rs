@@ -36,7 +36,7 @@ pub(crate) struct Meter {
     flush_durations: Histogram,
     writes: Writes<Counter>,
     /// By class of the scheduler: the requests, and their waits in nanoseconds.
-    waits: [(Counter, Counter); 6],
+    waits: [(Counter, Counter); 8],
 }
 
 /// What the logs have appended, and what that has cost the disk.

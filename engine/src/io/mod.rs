@@ -13,6 +13,8 @@ pub mod bucket;
 pub mod buf;
 pub mod cache_budget;
 pub mod cgroup;
+#[doc(hidden)]
+pub mod delay_window;
 #[cfg(any(test, feature = "fake-io"))]
 pub mod fake;
 pub mod file;

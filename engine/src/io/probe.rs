@@ -81,6 +81,13 @@ fn kernel_release() -> String {
     release.trim().to_owned()
 }
 
+/// The major and the minor version of the running kernel, or zeros.
+pub(super) fn kernel_version() -> [u32; 2] {
+    let release = kernel_release();
+    let mut numbers = release.split(|it: char| !it.is_ascii_digit());
+    [(); 2].map(|()| numbers.next().and_then(|it| it.parse().ok()).unwrap_or(0))
+}
+
 /// Why io_uring cannot be had, and what to do.
 pub(super) fn no_ring(error: &io::Error) -> Error {
     if error.raw_os_error().is_none() {

@@ -198,11 +198,8 @@ pub(crate) const LANE_READS_MAX: usize = 4;
 /// The catch-up rate limit that allows one such read. A low limit is not exceeded in bursts.
 pub(crate) const LANE_READ_BYTES_PER_SECOND: u64 = 8 << 20;
 
-/// The time over which a replica's backlog counts as growing or shrinking.
+/// How often a follower that catches up moves its goal.
 pub(crate) const BACKLOG_TREND_NS: u64 = 1_000_000_000;
-
-/// A replica whose backlog grows may have this many times more bytes waiting for its disk.
-pub(crate) const GROWING_BACKLOG_FACTOR: usize = 8;
 
 /// The record bytes that a leader reads from one partition at a time.
 pub const REPLICATION_READ_BYTES: usize = 512 << 10;

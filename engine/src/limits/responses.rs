@@ -21,3 +21,9 @@ pub(crate) const FETCH_READ_TIME_NS: u64 = 2_500_000_000;
 
 /// A consumer's read from disk ends with the batches that it has after this many nanoseconds.
 pub(crate) const COLD_READ_TIME_NS: u64 = 2 * FETCH_READ_TIME_NS;
+
+/// After a read of this many nanoseconds, a consumer counts as slow.
+pub(crate) const SLOW_FETCH_READ_NS: u64 = 250_000_000;
+
+/// A read that takes this long hangs, and loses its reservation.
+pub(crate) const HUNG_FETCH_READ: Duration = Duration::from_secs(10);

@@ -14,6 +14,12 @@ pub(crate) const REQUEST_COST_MIN_BYTES: u64 = 48 << 10;
 /// The window may delay a request by this much, or by two fifths of the device's own latency.
 pub(crate) const DEVICE_DELAY_NS: u64 = 1_500_000;
 
+/// The window may add this much if no commit needs protection.
+pub(crate) const DEVICE_SPARE_DELAY_NS: u64 = 25_000_000;
+
+/// A device's own latency is the median of so many measurements.
+pub(crate) const DEVICE_PROBES: usize = 9;
+
 /// A busy device's own latency is measured again after so many times the window's target.
 pub(crate) const DEVICE_PROBE_TARGETS: u64 = 64;
 

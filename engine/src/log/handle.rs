@@ -63,12 +63,14 @@ impl<E: Env> Log<E> {
         let recovered = recovery::recover(&volume, &pool, &dir, settings, env.wall_ms()).await;
         // A cluster member replaces a corrupt replica, but retries after any other error.
         let (state, report) = recovered.map_err(|error| Error::from_read(&path, &error))?;
+        let name: Box<str> = dir.file_name().unwrap_or_default().to_string_lossy().into();
         let shared = Rc::new(Shared {
+            flow: volume.flows().of(&name),
             env,
             key: volume.next_log_key(),
             volume,
             pool,
-            name: dir.file_name().unwrap_or_default().to_string_lossy().into(),
+            name,
             dir,
             state: RefCell::new(state),
             on_advance: RefCell::new(None),
@@ -156,6 +158,11 @@ impl<E: Env> Log<E> {
         if self.shared.state.borrow_mut().writer.catch_up_to(end) {
             self.shared.changed.notify();
         }
+    }
+
+    /// Whether its topic lets the light ones go first.
+    pub(crate) fn is_bulk(&self) -> bool {
+        self.shared.flow.is_bulk()
     }
 
     /// Reads ahead for a sequential reader at `from` whose response had no room for this log.

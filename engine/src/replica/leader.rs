@@ -5,6 +5,7 @@
 //! without another proposal (rules 1 and 2). A proposal stands until the partition epoch changes.
 //! The controller raises that epoch when it refuses a proposal too, so a delayed copy is void.
 
+use super::Pace;
 use crate::{
     planted::{AnyBug, is_planted},
     types::{NodeId, Offset},
@@ -57,6 +58,8 @@ struct Follower {
     /// The leader's end when the follower was last seen to keep up.
     target: Offset,
     lag_ms: u64,
+    /// Its `ack_end` at the last tick, and for how long it has lagged there.
+    idle: (Offset, u64),
     /// How far its copy has come.
     copied_end: Offset,
     /// For how long that copy has stood still. `None` if it counts as ended.
@@ -75,6 +78,7 @@ impl Follower {
             log_start: UNKNOWN,
             target: UNKNOWN,
             lag_ms: 0,
+            idle: (UNKNOWN, 0),
             copied_end: UNKNOWN,
             copy_pause_ms: None,
         }
@@ -175,14 +179,21 @@ impl Leader {
 
     /// Whether the leader should leave the ISR because of its own disk, which `is_full` or has
     /// stored nothing for twice as long as a follower may block. Enough others must remain.
-    pub(crate) fn should_resign(&self, is_full: bool, limits: LagLimits) -> bool {
+    pub(crate) fn should_resign(&self, is_full: bool, limits: LagLimits, pace: &Pace) -> bool {
         let others = self.followers.iter().filter(|it| it.is_in_isr && it.lag_ms == 0).count();
-        others >= self.min_isr && (is_full || self.stalled.1 > limits.blocking_ms.saturating_mul(2))
+        others >= self.min_isr
+            && (is_full
+                || pace.is_at_fault(None, self.stalled.1, limits.blocking_ms.saturating_mul(2)))
     }
 
     /// For how long the slowest in-sync follower has been behind.
     pub(crate) fn longest_lag_ms(&self) -> u64 {
         self.followers.iter().filter(|it| it.is_in_isr).map(|it| it.lag_ms).max().unwrap_or(0)
+    }
+
+    /// Whether the high watermark waits for a follower that has stored nothing for `limit_ms`.
+    pub(crate) fn has_idle_follower(&self, limit_ms: u64) -> bool {
+        self.followers.iter().any(|it| self.awaits(it) && it.idle.1 >= limit_ms)
     }
 
     /// Whether a follower outside the ISR is copying the log, or has paused its copy to free space.
@@ -255,6 +266,7 @@ impl Leader {
         high_watermark: Offset,
         ack_end: Offset,
         limits: LagLimits,
+        pace: &mut Pace,
     ) -> Option<&Proposal> {
         assert!(high_watermark <= ack_end, "the leader is a member of the ISR");
         for follower in &mut self.followers {
@@ -262,7 +274,14 @@ impl Leader {
             assert!(paused_ms.is_none() || !follower.is_in_isr, "a copy ends in the ISR");
             follower.copy_pause_ms = paused_ms.filter(|ms| *ms < limits.copy_pause_ms);
             let is_heard = follower.subscribed.is_some() && follower.ack_end != UNKNOWN;
-            if is_heard && follower.ack_end >= follower.target {
+            let has_caught_up = is_heard && follower.ack_end >= follower.target;
+            let has_moved = follower.ack_end > follower.idle.0;
+            if has_moved && follower.is_in_isr {
+                pace.note_progress(Some(follower.node), follower.lag_ms);
+            }
+            let idle_ms = if has_moved || has_caught_up { 0 } else { follower.idle.1 + elapsed_ms };
+            follower.idle = (follower.ack_end, idle_ms);
+            if has_caught_up {
                 // Within one tick it has stored all that the leader had at the tick before.
                 let keeps_up = follower.lag_ms == 0 && follower.target != UNKNOWN;
                 follower.is_joining |= follower.may_join() && keeps_up;
@@ -271,12 +290,16 @@ impl Leader {
                 follower.lag_ms = follower.lag_ms.saturating_add(elapsed_ms);
                 follower.is_joining &= follower.lag_ms <= limits.blocking_ms;
             }
+            assert!(idle_ms <= follower.lag_ms, "a follower is idle only while it lags");
         }
         let is_behind = self.followers.iter().any(|it| it.is_in_isr && it.ack_end > ack_end);
         let is_stalled = is_behind && self.stalled.0 == ack_end;
+        if ack_end > self.stalled.0 {
+            pace.note_progress(None, self.stalled.1);
+        }
         self.stalled = (ack_end, if is_stalled { self.stalled.1 + elapsed_ms } else { 0 });
         if self.proposal.is_none() {
-            self.proposal = self.propose(high_watermark, ack_end, limits);
+            self.proposal = self.propose(high_watermark, ack_end, limits, pace);
         }
         self.proposal.as_ref()
     }
@@ -291,7 +314,13 @@ impl Leader {
         self.proposal.is_none() && self.stalled == (ack_end, 0) && self.followers.iter().all(rests)
     }
 
-    fn propose(&self, committed: Offset, ack_end: Offset, limits: LagLimits) -> Option<Proposal> {
+    fn propose(
+        &self,
+        committed: Offset,
+        ack_end: Offset,
+        limits: LagLimits,
+        pace: &Pace,
+    ) -> Option<Proposal> {
         let needed = committed.max(self.epoch_start);
         // Below the minimum ISR the high watermark stands still, so a stalled follower reaches it.
         let keeps_up = |it: &Follower| it.lag_ms == 0 || is_planted(AnyBug::ReadmitStalledFollower);
@@ -301,7 +330,9 @@ impl Leader {
             self.followers.iter().filter(|it| joins(it) || stays(it)).collect();
         let mut spare = (1 + wanted.len()).saturating_sub(self.min_isr);
         wanted.retain(|it| {
-            let blocks = it.is_in_isr && it.lag_ms > limits.blocking_ms && it.ack_end < ack_end;
+            let blocks = it.is_in_isr
+                && it.ack_end < ack_end
+                && pace.is_at_fault(Some(it.node), it.lag_ms, limits.blocking_ms);
             let leaves = blocks && spare > 0;
             spare -= usize::from(leaves);
             !leaves
@@ -340,7 +371,9 @@ mod tests {
     }
 
     fn ticks_until_proposal(leader: &mut Leader, committed: i64) -> Option<usize> {
-        (0..50).find(|_| leader.tick(100, Offset(committed), Offset(10), LIMITS).is_some())
+        (0..50).find(|_| {
+            leader.tick(100, Offset(committed), Offset(10), LIMITS, &mut Pace::default()).is_some()
+        })
     }
 
     #[test]
@@ -350,7 +383,7 @@ mod tests {
             leader.unsubscribed(THREE);
             assert!(leader.is_being_copied());
         }
-        slow.tick(LIMITS.copy_pause_ms, Offset(10), Offset(10), LIMITS);
+        slow.tick(LIMITS.copy_pause_ms, Offset(10), Offset(10), LIMITS, &mut Pace::default());
         fenced.assign(&Assignment {
             followers: vec![(THREE, false, None)],
             ..assignment(1, false, 1)
@@ -361,7 +394,7 @@ mod tests {
     #[test]
     fn a_leader_rests_only_if_no_timer_of_a_follower_runs() {
         let rests = |leader: &mut Leader| {
-            leader.tick(100, Offset(5), Offset(10), LIMITS);
+            leader.tick(100, Offset(5), Offset(10), LIMITS, &mut Pace::default());
             leader.is_at_rest(Offset(10))
         };
         let mut leader = leader(&assignment(0, true, 2));
@@ -383,6 +416,26 @@ mod tests {
         assert_eq!(leader.commit_limit(), Offset(5));
         leader.assign(&assignment(1, false, 2));
         assert_eq!(leader.commit_limit(), Offset(10));
+    }
+
+    /// The ticks until a proposal. Each follower stores one record at each tick, until `stops_at`
+    /// for follower 3. They trail the leader by so many records.
+    fn ticks_under_load(behind: [i64; 2], stops_at: i64) -> Option<i64> {
+        let (mut leader, mut pace) = (leader(&assignment(0, true, 2)), Pace::default());
+        (0..100).find(|&now| {
+            let trailing = |now: i64, behind: i64| Offset(10 + now - behind.min(now / 4));
+            leader.acknowledged(TWO, trailing(now, behind[0]), Offset(0));
+            leader.acknowledged(THREE, trailing(now.min(stops_at), behind[1]), Offset(0));
+            pace.tick(100, LIMITS.any_ms);
+            leader.tick(100, Offset(0), Offset(10 + now), LIMITS, &mut pace).is_some()
+        })
+    }
+
+    #[test]
+    fn a_follower_is_at_fault_only_if_it_hangs_or_is_far_slower_than_its_peers() {
+        assert_eq!(ticks_under_load([4, 6], 100), None);
+        assert!(ticks_under_load([0, 6], 100).is_some());
+        assert_eq!(ticks_under_load([4, 6], 50), Some(53));
     }
 
     #[test]
@@ -407,11 +460,11 @@ mod tests {
     fn a_leader_whose_own_disk_hangs_resigns_if_enough_others_remain() {
         for (min_isr, resigns) in [(2, true), (3, false)] {
             let mut leader = leader(&assignment(0, true, min_isr));
-            leader.tick(100, Offset(4), Offset(4), LIMITS);
-            assert!(!leader.should_resign(false, LIMITS));
-            assert_eq!(leader.should_resign(true, LIMITS), resigns);
-            assert!(leader.tick(501, Offset(4), Offset(4), LIMITS).is_none());
-            assert_eq!(leader.should_resign(false, LIMITS), resigns);
+            leader.tick(100, Offset(4), Offset(4), LIMITS, &mut Pace::default());
+            assert!(!leader.should_resign(false, LIMITS, &Pace::default()));
+            assert_eq!(leader.should_resign(true, LIMITS, &Pace::default()), resigns);
+            assert!(leader.tick(501, Offset(4), Offset(4), LIMITS, &mut Pace::default()).is_none());
+            assert_eq!(leader.should_resign(false, LIMITS, &Pace::default()), resigns);
         }
     }
 

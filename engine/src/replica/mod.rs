@@ -5,6 +5,8 @@
 
 mod divergence;
 mod leader;
+mod pace;
 
 pub(crate) use divergence::{FollowerLog, LeaderLog, Verdict, compare, truncation_point};
 pub(crate) use leader::{Assignment, LagLimits, Leader};
+pub(crate) use pace::Pace;

@@ -58,6 +58,8 @@ use std::{
     sync::Arc,
 };
 
+#[doc(hidden)]
+pub use self::api::stored::until_stored;
 pub use self::{
     api::{
         calls,

@@ -5,6 +5,7 @@
 //! later requests start. Knows neither files nor partitions. Whatever a client sends, the worst
 //! that happens is that its own connection closes.
 
+mod admission;
 mod budget;
 mod controller;
 mod counts;
@@ -44,6 +45,7 @@ use millrace_engine::{
 };
 
 use self::{
+    admission::{Admitted, Producer, Producers},
     budget::{RequestBudget, Reservation},
     counts::Place,
     frames::Frames,
@@ -125,6 +127,7 @@ struct Shared {
     request_rate: RequestRate,
     socket_buffer: SocketBuffer,
     probe: Probe,
+    producer: Producer,
     /// Memory of the requests that are read and not yet answered, since there were none.
     queued: MemoryUse,
     /// Of that, what the one takes that has no place in the queue yet, in bytes.
@@ -180,6 +183,7 @@ pub struct Connections {
     /// Bytes of begun frames that they hold together.
     begun_bytes: Cell<usize>,
     budget: RequestBudget,
+    producers: Producers,
     socket_growth: Rc<SocketGrowth>,
     /// Memory of requests that are not yet answered, together.
     queued_bytes: Cell<usize>,
@@ -225,6 +229,7 @@ impl Connections {
                 memory_scale.apply(limits::SOCKET_GROWTH_BYTES_PER_SHARD),
                 &broker.config,
             ),
+            producers: Producers::new(&broker),
             broker,
             memory_scale,
             list: RefCell::default(),
@@ -303,6 +308,7 @@ impl Shared {
             request_rate: RequestRate::default(),
             socket_buffer,
             probe: Probe::default(),
+            producer: Producer::default(),
             queued: MemoryUse::default(),
             taking_bytes: Cell::new(0),
             unsent: MemoryUse::default(),
@@ -378,6 +384,7 @@ async fn wait_out_throttle(shared: &Rc<Shared>, frames: &mut Frames) {
 async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
     let frame_bytes = frame.len();
     shared.starting_bytes.set(frame_bytes);
+    shared.connections.producers.take_turn(shared.broker.shard.env(), frame_bytes).await;
     let started = pause_reading(shared, frames, pin!(start(shared, frame))).await;
     shared.release_request();
     let Some((kind, queued)) = started else { return false };
@@ -397,7 +404,7 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
 }
 
 /// Hands a Produce request to its partitions, or prepares any other request for the queue.
-async fn start(shared: &Shared, frame: Chain) -> Option<(handler::Kind, Queued)> {
+async fn start(shared: &Shared, mut frame: Chain) -> Option<(handler::Kind, Queued)> {
     let (broker, peer) = (&shared.broker, &shared.peer);
     let (row, header) = header_of(shared, &frame)?;
     let (api, frame_bytes, received_ns) = (header.key, frame.len(), shared.heard_ns.get());
@@ -409,26 +416,34 @@ async fn start(shared: &Shared, frame: Chain) -> Option<(handler::Kind, Queued)>
         let is_charged = !api.is_mirror_request(header.version);
         shared.socket_buffer.set_quota(&shared.stream, burst_bytes.filter(|_| is_charged));
     }
-    let (keeps, may_have_left) = (|bytes| shared.takes(bytes), shared.probe.take_due());
+    let keeps = |bytes| shared.takes(bytes);
     let (bytes, work) = match row.kind {
         handler::Kind::Produce if api.is_mirror_request(header.version) => {
-            let started = Box::pin(produce::mirrored::start(broker, peer, frame, keeps)).await?;
+            let admitted = admission::admit(shared, &mut frame).await;
+            let mut started =
+                Box::pin(produce::mirrored::start(broker, peer, frame, keeps)).await?;
+            admitted.map(Admitted::handed_over).into_iter().for_each(|it| started.hold(it));
             (started.held_bytes(), Work::Mirror(started))
         }
         // What was sent before it is answered, or waits as it may: a Produce or a Fetch.
         handler::Kind::Produce => {
-            if may_have_left && Box::pin(probe::has_left(shared, &frame)).await {
+            let quota = QuotaCharge::of_header(broker, peer, &header);
+            let admitted = admission::admit(shared, &mut frame).await;
+            if shared.closing.get()
+                || (shared.probe.take_due() && Box::pin(probe::has_left(shared, &frame)).await)
+            {
                 return None;
             }
-            let quota = QuotaCharge::of_header(broker, peer, &header);
             let start = pin!(produce::start(broker, peer, frame, keeps));
             let mut started = quota.measure(broker.shard.env(), start).await?;
+            admitted.map(Admitted::handed_over).into_iter().for_each(|it| started.hold(broker, it));
             let told_ms = quota.produced(broker, peer, frame_bytes, started.is_answered());
             started.tell_throttle_time(told_ms);
             (started.held_bytes(), Work::Produce(started))
         }
         // Requests that wait their turn leave the shared receive buffers.
         handler::Kind::Fetch | handler::Kind::Member | handler::Kind::Plain => {
+            shared.probe.take_due();
             let copy = moved_out(broker.shard.pool(), frame);
             let bytes = copy.pinned_bytes().max(frame_bytes * row.memory_factor);
             let is_large = bytes > limits::UNRESERVED_REQUEST_BYTES;

@@ -97,6 +97,7 @@ impl Shared {
     pub(super) fn is_metered(&self) -> bool {
         let read_ahead_bytes = RECEIVE_BUFFERS_PER_CONNECTION * RECEIVE_BUFFER_BYTES;
         self.connections.budget.is_overloaded()
+            || self.producer.is_held_back()
             || self.socket_buffer.is_quota_below(read_ahead_bytes)
     }
 

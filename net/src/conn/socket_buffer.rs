@@ -13,7 +13,9 @@ use millrace_engine::{
     io::net::{BufferKind, Stream},
 };
 
-use crate::limits::{SOCKET_BUFFER_BYTES_MIN, SOCKET_CHECK_BYTES, SOCKET_QUOTA_DIVISOR};
+use crate::limits::{
+    HELD_BACK_BUFFER_BYTES, SOCKET_BUFFER_BYTES_MIN, SOCKET_CHECK_BYTES, SOCKET_QUOTA_DIVISOR,
+};
 
 /// How much the buffers of one shard's connections have grown, and may grow.
 pub(super) struct SocketGrowth {
@@ -39,6 +41,7 @@ pub(super) struct SocketBuffer {
     enough_bytes: Cell<usize>,
     unchecked_bytes: Cell<usize>,
     is_fixed: Cell<bool>,
+    is_held_back: Cell<bool>,
 }
 
 impl SocketBuffer {
@@ -46,8 +49,15 @@ impl SocketBuffer {
         if let Some(bytes) = shard.chosen_bytes {
             stream.set_buffer(BufferKind::Receive, bytes.min(SOCKET_BUFFER_BYTES_MIN / 2));
         }
-        let (grown_bytes, unchecked_bytes, is_fixed) = Default::default();
-        Self { shard, grown_bytes, enough_bytes: Cell::new(usize::MAX), unchecked_bytes, is_fixed }
+        let (grown_bytes, unchecked_bytes, is_fixed, is_held_back) = Default::default();
+        Self {
+            shard,
+            grown_bytes,
+            enough_bytes: Cell::new(usize::MAX),
+            unchecked_bytes,
+            is_fixed,
+            is_held_back,
+        }
     }
 
     /// Checks the buffer now and then, because reading makes it grow.
@@ -68,6 +78,16 @@ impl SocketBuffer {
         }
     }
 
+    /// Lets the socket take only about as many `bytes` as its producer has in flight, which is what
+    /// the broker stores for it in a short time. `None` ends that.
+    pub(super) fn hold_back(&self, stream: &Stream, bytes: Option<usize>) {
+        if self.is_held_back.replace(bytes.is_some()) != bytes.is_some() {
+            self.check(stream);
+        }
+        let wanted = bytes.map_or(usize::MAX, |bytes| bytes.max(SOCKET_BUFFER_BYTES_MIN));
+        stream.limit_receive_window(wanted.min(SOCKET_BUFFER_BYTES_MIN + self.grown_bytes.get()));
+    }
+
     /// Whether the quota is so low that a connection should not buffer `bytes`.
     pub(super) fn is_quota_below(&self, bytes: usize) -> bool {
         self.enough_bytes.get() < bytes
@@ -85,7 +105,8 @@ impl SocketBuffer {
         let bytes = stream.receive_buffer_bytes().max(SOCKET_BUFFER_BYTES_MIN);
         self.set_grown(bytes - SOCKET_BUFFER_BYTES_MIN);
         // One step of growth can double the buffer.
-        let must_stay = self.is_shard_full() || self.is_quota_below(2 * bytes);
+        let is_enough = self.is_held_back.get() && bytes >= HELD_BACK_BUFFER_BYTES;
+        let must_stay = is_enough || self.is_shard_full() || self.is_quota_below(2 * bytes);
         match (self.is_fixed.replace(must_stay), must_stay) {
             (false, true) => stream.fix_receive_buffer(SOCKET_BUFFER_BYTES_MIN),
             (true, false) => stream.let_receive_buffer_grow(),

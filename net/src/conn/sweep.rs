@@ -63,6 +63,7 @@ pub(super) fn sweep(connections: &Connections) {
     }
     connections.limit_unsent(now_ns);
     connections.check_overload();
+    connections.producers.sweep();
     connections.close_stalled(now_ns);
 }
 

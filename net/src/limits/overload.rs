@@ -84,3 +84,30 @@ pub(crate) const SHARD_LOAD_PERIOD_NS: u64 = 1_000_000_000;
 /// The CPU use that a new connection is assumed to add. Smaller differences between shards are
 /// ignored.
 pub(crate) const NEW_CONNECTION_PERCENT: u64 = 25;
+
+/// The bytes of Produce requests that a shard admits however slow its disks are.
+pub(crate) const ADMITTED_BYTES_MIN: u64 = 1 << 20;
+
+/// It admits at most one part in this many of its buffers.
+pub(crate) const ADMITTED_SHARE: usize = 4;
+
+/// The bytes that any connection may have in flight without waiting, unless many do that.
+pub(crate) const OWN_WINDOW_BYTES_MIN: u64 = 32 << 10;
+
+/// A request that takes fewer nanoseconds has met no standing queue.
+pub(crate) const QUICK_REQUEST_NS: u64 = 50_000_000;
+
+/// Admitted bytes stop counting if none has been stored for so many nanoseconds.
+pub(crate) const ADMISSION_STALL_NS: u64 = 2_000_000_000;
+
+/// For so many nanoseconds after a wait for admission, a connection buffers as little as it can.
+pub(crate) const HELD_BACK_NS: u64 = 1_000_000_000;
+
+/// The bytes of large Produce requests that a shard starts before its other tasks run.
+pub(crate) const PRODUCE_TURN_BYTES: usize = 256 << 10;
+
+/// The receive buffer of a producer that is held back stops growing at this size.
+pub(crate) const HELD_BACK_BUFFER_BYTES: usize = 1 << 20;
+
+/// The longest time for which a request with `acks=1` or `acks=0` counts until it is stored.
+pub(crate) const UNAWAITED_REQUEST_MAX: Duration = Duration::from_secs(5);

@@ -1,9 +1,9 @@
 //! The kernel's side of a connection: its receive buffer, its progress and its round-trip time.
 
-use std::time::Duration;
+use std::{sync::LazyLock, time::Duration};
 
 use super::{BufferKind, Stream};
-use crate::io::sys;
+use crate::io::{probe, sys};
 
 /// `SO_BUF_LOCK` of `asm-generic/socket.h`, since Linux 5.14, and its flag `SOCK_RCVBUF_LOCK`.
 const BUFFER_LOCK: i32 = 72;
@@ -51,6 +51,20 @@ impl Stream {
     pub fn let_receive_buffer_grow(&self) {
         let locks = self.buffer_locks() & !RECEIVE_LOCK;
         let _unsupported = sys::set_socket_option(self.descriptor(), BUFFER_LOCK, locks);
+    }
+
+    /// Limits the unread bytes that the other side is invited to send. Unlike a smaller buffer,
+    /// that drops nothing that is on its way. The kernel raises the limit if the buffer grows.
+    ///
+    /// It does nothing before Linux 6.7, where a window that is closed at that moment may never
+    /// open again ("tcp: fix mid stream window clamp").
+    pub fn limit_receive_window(&self, bytes: usize) {
+        static IS_SAFE: LazyLock<bool> = LazyLock::new(|| probe::kernel_version() >= [6, 7]);
+        if !*IS_SAFE {
+            return;
+        }
+        let (name, bytes) = (libc::TCP_WINDOW_CLAMP, i32::try_from(bytes).unwrap_or(i32::MAX));
+        let _not_tcp = sys::set_option_at(self.descriptor(), libc::IPPROTO_TCP, name, bytes);
     }
 
     fn buffer_locks(&self) -> i32 {

@@ -10,7 +10,7 @@ mod tests;
 mod window;
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     fmt, io,
     pin::Pin,
     rc::Rc,
@@ -25,7 +25,7 @@ use crossbeam::queue::{ArrayQueue, SegQueue};
 pub(crate) use self::policy::{IoClass, Request};
 use self::policy::{Policy, Ticket};
 use super::{Clock, meter::Meter, oneshot, race};
-use crate::limits::{DEVICE_STALL, DEVICE_WINDOW_BYTES};
+use crate::limits::{DEVICE_STALL, DEVICE_WINDOW_BYTES, PROTECTION_NS, REQUEST_COST_MIN_BYTES};
 
 type Waiter = oneshot::Sender<Grant>;
 type Sleep = Pin<Box<dyn Future<Output = ()>>>;
@@ -33,6 +33,7 @@ type Sleep = Pin<Box<dyn Future<Output = ()>>>;
 enum Event {
     Requested(Request, Waiter),
     Completed(Ticket, Option<u64>),
+    Committed(IoClass),
     TimePassed,
 }
 
@@ -43,6 +44,7 @@ pub(super) struct Device {
     /// It is empty while a shard applies events. The number is the latest time of any event.
     policy: ArrayQueue<(Box<Policy<Waiter>>, u64)>,
     window_bytes: AtomicU64,
+    shortcuts: AtomicU64,
 }
 
 impl fmt::Debug for Device {
@@ -56,7 +58,7 @@ impl Default for Device {
         let policy = ArrayQueue::new(1);
         policy.force_push((Box::new(Policy::new()), 0));
         let window_bytes = AtomicU64::new(DEVICE_WINDOW_BYTES.0);
-        Self { events: SegQueue::new(), policy, window_bytes }
+        Self { events: SegQueue::new(), policy, window_bytes, shortcuts: AtomicU64::new(0) }
     }
 }
 
@@ -79,6 +81,7 @@ impl Device {
                 match event {
                     Event::Requested(request, waiter) => policy.push(request, waiter),
                     Event::Completed(ticket, took_ns) => policy.complete(ticket, took_ns, now_ns),
+                    Event::Committed(class) => policy.note_commit(class, now_ns),
                     Event::TimePassed => {}
                 }
             }
@@ -113,6 +116,16 @@ impl Drop for Grant {
     }
 }
 
+/// See [`Scheduler::shortcut`].
+pub(crate) struct Shortcut(Arc<Device>);
+
+impl Drop for Shortcut {
+    fn drop(&mut self) {
+        let holders = self.0.shortcuts.fetch_sub(1, Ordering::Relaxed);
+        assert!(holders > 0, "each shortcut was counted");
+    }
+}
+
 /// One shard's handle of a device's scheduler.
 pub(crate) struct Scheduler {
     device: Arc<Device>,
@@ -121,6 +134,8 @@ pub(crate) struct Scheduler {
     sleep_for_stall: Box<dyn Fn() -> Sleep>,
     /// Unused channels for grants, at most as many as have been in use at once.
     channels: RefCell<Vec<(Waiter, oneshot::Receiver<Grant>)>>,
+    /// When the policy must hear of a bulk commit again, and of a light one.
+    next_note_ns: [Cell<u64>; 2],
 }
 
 impl fmt::Debug for Scheduler {
@@ -138,7 +153,26 @@ impl Scheduler {
             Box::pin(async move { clock.sleep(DEVICE_STALL).await })
         });
         let monotonic_ns = Box::new(move || clock.monotonic_ns());
-        Self { device, meter, monotonic_ns, sleep_for_stall, channels: RefCell::default() }
+        let (channels, next_note_ns) = Default::default();
+        Self { device, meter, monotonic_ns, sleep_for_stall, channels, next_note_ns }
+    }
+
+    /// Has the device's queue kept short, because a commit starts without a grant. Most calls touch
+    /// no shared state.
+    pub(crate) fn note_commit(&self, class: IoClass, now_ns: u64) {
+        let next_ns = &self.next_note_ns[usize::from(class == IoClass::Commit)];
+        if now_ns >= next_ns.get() {
+            next_ns.set(now_ns + PROTECTION_NS / 8);
+            self.device.post(Event::Committed(class), now_ns);
+        }
+    }
+
+    /// The bytes of bulk topics that a light commit may take along without a grant. All shards
+    /// that hold a [`Shortcut`] share half of the window.
+    pub(crate) fn shortcut(&self) -> (Shortcut, u64) {
+        let holders = self.device.shortcuts.fetch_add(1, Ordering::Relaxed) + 1;
+        let bytes = (self.window_bytes() / 2 / holders).max(REQUEST_COST_MIN_BYTES);
+        (Shortcut(self.device.clone()), bytes)
     }
 
     /// The bytes in flight that keep the device busy.

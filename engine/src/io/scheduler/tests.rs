@@ -1,6 +1,6 @@
 //! The policy on modelled devices in simulated time, and its sharing among real threads.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use super::{IoClass::*, *};
 use crate::io::fake::Random;
@@ -16,13 +16,20 @@ struct Model {
     mb_per_s: u64,
     /// Commits wait for the next cache flush, which serves all of them.
     flush_ns: u64,
+    /// The latency is log-normal whatever is in flight, with p99 at 3.2 times the median.
+    is_uneven: bool,
 }
 
-const BASIC: Model = Model { latency_ns: MS, requests_per_s: 3_000, mb_per_s: 125, flush_ns: 0 };
+const BASIC: Model =
+    Model { latency_ns: MS, requests_per_s: 3_000, mb_per_s: 125, flush_ns: 0, is_uneven: false };
 const SERVER: Model =
     Model { latency_ns: 100 * US, requests_per_s: 200_000, mb_per_s: 2_000, ..BASIC };
 const DISTANT: Model = Model { latency_ns: 5 * MS, ..SERVER };
 const SLOW: Model = Model { latency_ns: 10 * MS, requests_per_s: 300, mb_per_s: 12, ..BASIC };
+const UNEVEN: [Model; 2] = [
+    Model { latency_ns: 20 * MS, is_uneven: true, ..BASIC },
+    Model { latency_ns: 5 * MS, mb_per_s: 250, is_uneven: true, ..BASIC },
+];
 
 /// A task that has one request at a time. Without a size, it writes as much as it may.
 #[derive(Clone, Copy)]
@@ -36,6 +43,7 @@ const PRODUCER: Task = Task { class: Commit, bytes: Some(4096), pause_ns: 10 * M
 const BUSY_SHARD: Task = Task { pause_ns: 0, ..PRODUCER };
 const READER: Task = Task { class: Read, bytes: Some(256 << 10), pause_ns: 0 };
 const WRITER: Task = Task { class: CatchUp, bytes: None, pause_ns: 0 };
+const BULK_LOG: Task = Task { class: BulkCommit, ..WRITER };
 
 #[derive(Default)]
 struct Outcome {
@@ -47,8 +55,12 @@ struct Outcome {
 
 impl Outcome {
     fn p99_ns(&mut self) -> u64 {
+        self.percentile_ns(99)
+    }
+
+    fn percentile_ns(&mut self, percent: usize) -> u64 {
         self.latencies_ns.sort_unstable();
-        self.latencies_ns[self.latencies_ns.len() * 99 / 100]
+        self.latencies_ns[self.latencies_ns.len() * percent / 100]
     }
 }
 
@@ -71,13 +83,13 @@ impl World {
     }
 
     /// The outcome of each class in ten seconds, after ten seconds to adapt.
-    fn measure(&mut self, model: Model) -> [Outcome; 6] {
+    fn measure(&mut self, model: Model) -> [Outcome; 8] {
         self.run(model);
         self.run(model)
     }
 
-    fn run(&mut self, model: Model) -> [Outcome; 6] {
-        let (mut outcomes, end_ns) = (<[Outcome; 6]>::default(), self.now_ns + 10 * SECOND);
+    fn run(&mut self, model: Model) -> [Outcome; 8] {
+        let (mut outcomes, end_ns) = (<[Outcome; 8]>::default(), self.now_ns + 10 * SECOND);
         while self.now_ns < end_ns {
             let ((now_ns, task), event) = self.due.pop_first().expect("no task waits for ever");
             self.now_ns = now_ns;
@@ -106,8 +118,17 @@ impl World {
     fn transfer(&mut self, model: Model, bytes: u64) -> u64 {
         let busy_ns = (bytes * US / model.mb_per_s).max(SECOND / model.requests_per_s);
         self.busy_until_ns = self.busy_until_ns.max(self.now_ns) + busy_ns;
-        let done_ns = self.busy_until_ns + model.latency_ns + self.up_to(model.latency_ns / 5);
+        let done_ns = self.busy_until_ns + self.latency_ns(model);
         done_ns.next_multiple_of(model.flush_ns.max(1)) + model.flush_ns
+    }
+
+    fn latency_ns(&mut self, model: Model) -> u64 {
+        if !model.is_uneven {
+            return model.latency_ns + self.up_to(model.latency_ns / 5);
+        }
+        let normal = (0..12).map(|_| self.up_to(1_000) as f64 / 1e3).sum::<f64>() - 6.0;
+        let time = Duration::from_nanos(model.latency_ns).mul_f64((normal / 2.0 - 0.125).exp());
+        time.as_nanos().try_into().expect("short")
     }
 
     fn up_to(&mut self, ns: u64) -> u64 {
@@ -123,7 +144,7 @@ fn percent_of(model: Model, outcome: &Outcome) -> u64 {
 fn commits_stay_fast_beside_work_that_fills_the_device() {
     let small = Task { bytes: Some(48 << 10), ..READER };
     for model in [BASIC, SERVER, DISTANT] {
-        for (count, work) in [(200, READER), (48, WRITER), (500, small)] {
+        for (count, work) in [(200, READER), (48, WRITER), (48, BULK_LOG), (500, small)] {
             let alone_ns = World::new(&[(1, PRODUCER)]).measure(model)[0].p99_ns();
             let mut outcomes = World::new(&[(1, PRODUCER), (count, work)]).measure(model);
             let (p99_ns, percent) =
@@ -144,6 +165,53 @@ fn a_single_writer_gets_most_of_the_device() {
 }
 
 #[test]
+fn uneven_latency_costs_little_throughput_and_commits_stay_protected() {
+    for model in UNEVEN {
+        for (count, work) in [(64, READER), (6, WRITER), (48, BULK_LOG)] {
+            let mut world = World::new(&[(1, PRODUCER), (count, work)]);
+            for _ in 0..6 {
+                let mut outcomes = world.measure(model);
+                let (median_ns, percent) = (
+                    outcomes[0].percentile_ns(50),
+                    percent_of(model, &outcomes[work.class as usize]),
+                );
+                assert!(percent >= 70, "{model:?} {count}: {percent} %");
+                assert!(median_ns <= 3 * model.latency_ns, "{model:?} {count}: {median_ns} ns");
+            }
+        }
+    }
+}
+
+#[test]
+fn without_a_commit_to_protect_the_work_gets_the_whole_device() {
+    for model in [BASIC, SERVER, DISTANT, UNEVEN[0], UNEVEN[1]] {
+        for (count, work) in [(200, READER), (48, BULK_LOG)] {
+            let outcomes = World::new(&[(count, work)]).measure(model);
+            let percent = percent_of(model, &outcomes[work.class as usize]);
+            assert!(percent >= 95, "{model:?} {count}: {percent} %");
+        }
+    }
+}
+
+#[test]
+fn bulk_writes_and_small_reads_fill_the_device_together() {
+    let small = Task { bytes: Some(48 << 10), ..READER };
+    let outcomes = World::new(&[(48, BULK_LOG), (500, small)]).measure(DISTANT);
+    let [writes, reads] = [BulkCommit, Read].map(|it| percent_of(DISTANT, &outcomes[it as usize]));
+    assert!(writes >= 55 && reads >= 20, "{writes} and {reads} %");
+}
+
+#[test]
+fn the_queue_is_short_again_from_the_first_commit_on() {
+    let mut world = World::new(&[(200, READER)]);
+    world.measure(BASIC);
+    assert!(world.policy.window_bytes() > 2 << 20);
+    world.policy.note_commit(Commit, world.now_ns);
+    assert!(world.policy.pop(world.now_ns, |_| true).is_none());
+    assert_eq!(world.policy.window_bytes(), DEVICE_WINDOW_BYTES.0);
+}
+
+#[test]
 fn the_window_follows_a_device_that_changes_its_speed() {
     let mut world = World::new(&[(1, Task { pause_ns: 50 * MS, ..PRODUCER }), (200, READER)]);
     for (model, limit_ms) in [(SERVER, 3), (SLOW, 60), (BASIC, 6), (DISTANT, 10), (BASIC, 6)] {
@@ -157,7 +225,9 @@ fn the_window_follows_a_device_that_changes_its_speed() {
 fn classes_share_by_weight_however_many_requests_they_queue() {
     let groups = [(4, SegmentWrite), (4, UrgentRead), (300, Read), (4, CatchUp), (40, Background)];
     let groups = groups.map(|(count, class)| (count, Task { class, ..READER }));
-    let [_, rest @ ..] = World::new(&groups).measure(BASIC).map(|outcome| outcome.bytes);
+    let [_, rest @ .., _, _] = World::new(&[&groups[..], &[(1, PRODUCER)]].concat())
+        .measure(BASIC)
+        .map(|outcome| outcome.bytes);
     assert_eq!(rest.map(|bytes| (bytes + rest[4] / 2) / rest[4]), [8, 8, 3, 3, 1]);
 }
 

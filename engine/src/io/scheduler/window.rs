@@ -4,7 +4,7 @@
 //! with `n * target / t` bytes. The window moves towards that size. The target derives from the
 //! device's own latency, which is that of requests with next to nothing ahead of them.
 
-use crate::limits::DEVICE_STALL;
+use crate::limits::{DEVICE_PROBES, DEVICE_STALL};
 
 /// A limit on the cost in flight.
 pub(super) struct Window {
@@ -33,6 +33,11 @@ impl Window {
 
     pub(super) fn size(&self) -> u64 {
         self.size
+    }
+
+    pub(super) fn resize(&mut self, size: u64) {
+        assert!((self.bounds.0..=self.bounds.1).contains(&size), "a window stays within bounds");
+        self.size = size;
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -79,30 +84,44 @@ impl Window {
     }
 }
 
-/// A device's own latency for one kind of request.
+/// A device's own latency for one kind of request. It uses quantiles, so that neither a lucky
+/// request nor a stall of the host moves it.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Baseline {
-    latency_ns: u64,
-    measured_ns: Option<u64>,
+    samples_ns: [u64; DEVICE_PROBES],
+    count: usize,
+    quartiles_ns: [u64; 3],
+    measured_ns: u64,
+    is_settled: bool,
 }
 
 impl Baseline {
-    pub(super) fn latency_ns(self) -> u64 {
-        self.latency_ns
+    /// The median.
+    pub(super) fn latency_ns(&self) -> u64 {
+        self.quartiles_ns[1]
     }
 
-    pub(super) fn is_older_than(self, age_ns: u64, now_ns: u64) -> bool {
-        self.measured_ns.is_none_or(|measured_ns| now_ns.saturating_sub(measured_ns) > age_ns)
+    /// How much the latency varies without a queue.
+    pub(super) fn spread_ns(&self) -> u64 {
+        ((self.quartiles_ns[2] - self.quartiles_ns[0]) * 3 / 2).min(self.latency_ns())
     }
 
-    /// It falls at once and rises slowly, because a stall of the host only ever adds time.
+    /// When the last sample was added.
+    pub(super) fn measured_ns(&self) -> u64 {
+        self.measured_ns
+    }
+
+    /// Whether it has enough samples, and the last one gave no sign that the device got faster.
+    pub(super) fn is_settled(&self) -> bool {
+        self.is_settled
+    }
+
     pub(super) fn add(&mut self, took_ns: u64, now_ns: u64) {
-        let before_ns = self.latency_ns;
-        self.latency_ns = match self.measured_ns.replace(now_ns) {
-            Some(_) if took_ns > before_ns => {
-                before_ns + (took_ns - before_ns).min(before_ns + 100_000) / 16
-            }
-            _ => took_ns,
-        };
+        self.samples_ns[self.count % DEVICE_PROBES] = took_ns;
+        (self.count, self.measured_ns) = (self.count + 1, now_ns);
+        let (mut sorted, known) = (self.samples_ns, self.count.min(DEVICE_PROBES));
+        sorted[..known].sort_unstable();
+        self.quartiles_ns = [1, 2, 3].map(|quarter| sorted[(known - 1) * quarter / 4]);
+        self.is_settled = known > DEVICE_PROBES / 2 && took_ns > self.latency_ns() / 3;
     }
 }

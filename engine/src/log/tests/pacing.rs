@@ -216,3 +216,22 @@ fn shards_that_are_busy_only_together_create_their_journals_one_after_the_other(
     assert_eq!(journals_after(15, 25), 1, "40 per second on each shard");
     assert_eq!(journals_after(200, 25), 3, "the last shard is not busy on its own");
 }
+
+#[test]
+fn a_light_topic_overtakes_the_backlog_of_a_bulk_topic_on_either_route() {
+    for (count, bytes) in [(24, 500_000), (200, 30_000)] {
+        let (world, logs) = start(count, 32 << 20);
+        let light = [world.open_at(Path::new("/data/light-0"), &Settings::default()).0];
+        commit(&world, &light, 100, &[]);
+        send_to_each(&world, &logs, bytes);
+        send_to_each(&world, &light, 100);
+        while !is_acknowledged(&light[0]) {
+            world.sim.advance_slowly(Duration::from_micros(10), 1);
+        }
+        let earlier = logs.iter().filter(|log| is_acknowledged(log)).count();
+        assert!(earlier <= count / 8, "{earlier} of {count} logs came first");
+        world.sim.advance(Duration::from_secs(1));
+        assert!(logs.iter().all(is_acknowledged));
+        assert_survives_a_power_cut(world, &logs);
+    }
+}

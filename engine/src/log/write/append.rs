@@ -122,6 +122,7 @@ pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>, bytes: usize) {
         periodic_check::enqueue(shared);
     }
     shared.disk().metering().writes().appended_bytes.add(bytes as u64);
+    shared.flow.count_append(bytes as u64, || shared.env.monotonic_ns());
     journal::route(shared, bytes as u64);
 }
 
@@ -163,7 +164,7 @@ fn try_append<E: Env>(
         return Err(AppendError::Failed(Error::new(Kind::Full, text)));
     }
     header.base_offset = state.offsets.log_end();
-    reserve(shared, state, header, now_ms)?;
+    reserve(shared, state, header, Source::Client, now_ms)?;
     store(state, header, payload, now_ms);
     Ok(Appended {
         base_offset: header.base_offset,
@@ -181,11 +182,19 @@ fn append_time(header: &Header, stored_ms: i64) -> i64 {
     }
 }
 
+/// Who has sent a batch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    Client,
+    Leader,
+}
+
 /// Reserves memory for the batch and, if it is due, starts the next segment.
 pub(super) fn reserve<E: Env>(
     shared: &Shared<E>,
     state: &mut State<E>,
     header: &Header,
+    source: Source,
     now_ms: i64,
 ) -> Result<(), AppendError> {
     let size = header.size_bytes();
@@ -193,7 +202,7 @@ pub(super) fn reserve<E: Env>(
     if waiting > 0 && waiting + size as u64 > UNWRITTEN_PER_LOG_BYTES as u64 {
         return Err(AppendError::Busy);
     }
-    if size > TINY_BATCH_BYTES && must_leave_buffers(shared, waiting + size as u64) {
+    if size > TINY_BATCH_BYTES && must_leave_buffers(shared, source, waiting + size as u64) {
         return Err(AppendError::Busy);
     }
     let roll = is_roll_due(state, header, now_ms);
@@ -209,11 +218,14 @@ pub(super) fn reserve<E: Env>(
 }
 
 /// Whether an append must wait, so that a slow disk leaves buffers for readers and compaction. A
-/// quiet log, which then has few `unwritten_bytes`, may go on.
-fn must_leave_buffers<E: Env>(shared: &Shared<E>, unwritten_bytes: u64) -> bool {
+/// quiet log, which then has few `unwritten_bytes`, may go on. Replication gets an eighth of the
+/// buffers more, so that new requests wait first.
+fn must_leave_buffers<E: Env>(shared: &Shared<E>, source: Source, unwritten_bytes: u64) -> bool {
+    let budget_bytes = shared.pool.budget_bytes();
+    let extra_bytes = if source == Source::Leader { budget_bytes / 8 } else { 0 };
     unwritten_bytes > QUIET_LOG_UNWRITTEN_BYTES
         && shared.volume.tail_budget().is_exceeded()
-        && shared.pool.in_use_bytes() > shared.pool.budget_bytes() / TAIL_BUDGET_SHARE
+        && shared.pool.in_use_bytes() > budget_bytes / TAIL_BUDGET_SHARE + extra_bytes
 }
 
 /// By how much a batch of `bytes` may exceed the pool's budget while it is copied into the tail.

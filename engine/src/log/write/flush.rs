@@ -11,11 +11,11 @@
 //! whole group. Each file gets its own fsync, all of them concurrently, if the device flush does
 //! not cover all files, or if a log wrote into space that was reserved but not zero-filled.
 //!
-//! A second task runs the fsyncs of logs that catch up with a leader, so that no commit waits for
-//! them.
+//! Bulk topics have a task of their own, and so have the fsyncs of logs that catch up with a
+//! leader, so that no light commit waits for either.
 //!
-//! Bulk writes take turns with the flushes. Each log then writes all that has gathered in one
-//! request, and one flush covers a write of every log. Small writes never wait for a flush.
+//! Large writes take turns with the flushes of their group. Each log then writes all that has
+//! gathered, and one flush covers a write of every log. `writer.rs` says which writes do.
 //!
 //! A failed flush is never retried. It fails every log on the disk, in all shards.
 
@@ -127,6 +127,11 @@ pub(crate) fn request_written<E: Env>(shared: &Rc<Shared<E>>) {
     enqueue_if_due(shared);
 }
 
+/// The group of a log that is not catching up.
+pub(super) fn commit_group<E: Env>(shared: &Shared<E>) -> FlushGroup {
+    if shared.flow.is_bulk() { FlushGroup::Bulk } else { FlushGroup::Commits }
+}
+
 fn enqueue_if_due<E: Env>(shared: &Rc<Shared<E>>) {
     let mut state = shared.state.borrow_mut();
     if !is_flush_due(&state) {
@@ -136,7 +141,7 @@ fn enqueue_if_due<E: Env>(shared: &Rc<Shared<E>>) {
     let is_apart = state.offsets.durable_end() < state.writer.catch_up_end()
         && (state.tasks.flusher.needs_file_sync()
             || shared.disk().flush_scope() == FlushScope::File);
-    let group = if is_apart { FlushGroup::CatchUp } else { FlushGroup::Commits };
+    let group = if is_apart { FlushGroup::CatchUp } else { commit_group(shared) };
     if !state.tasks.flusher.try_enqueue(group) {
         return;
     }
@@ -167,24 +172,20 @@ async fn flush_groups<E: Env>(volume: &Volume<E>, queue: &FlushQueue<E>) {
         }
         group.iter().for_each(|log| begin(log));
         let _in_flight = volume.disk().metering().begin_flush();
-        flush_group(volume, queue, &mut group).await;
+        flush_group(volume, &mut group).await;
     }
 }
 
 /// Flushes what the group's logs have written and tells them, or fails them all.
-async fn flush_group<E: Env>(volume: &Volume<E>, queue: &FlushQueue<E>, group: &mut Group<E>) {
-    match flush(volume, queue, group).await {
+async fn flush_group<E: Env>(volume: &Volume<E>, group: &mut Group<E>) {
+    match flush(volume, group).await {
         Ok(()) => group.drain(..).for_each(|log| end(&log)),
         Err(error) => volume.fail(&error.to_string()),
     }
     group.clear();
 }
 
-async fn flush<E: Env>(
-    volume: &Volume<E>,
-    queue: &FlushQueue<E>,
-    group: &[Rc<Shared<E>>],
-) -> io::Result<()> {
+async fn flush<E: Env>(volume: &Volume<E>, group: &[Rc<Shared<E>>]) -> io::Result<()> {
     let covers_all = volume.disk().flush_scope() == FlushScope::Disk;
     let (mut alone, mut first_covered) = (Vec::new(), None);
     for log in group {
@@ -199,8 +200,7 @@ async fn flush<E: Env>(
         sync_each(volume.env(), alone.iter().flat_map(|log| files_to_sync(log))).await?;
     }
     if let Some(first) = first_covered {
-        volume.disk().flush_for(&first.dir).await?;
-        queue.count_device_flush();
+        volume.device_flushes().in_turn(volume.disk().flush_for(&first.dir)).await?;
     }
     // Another shard's failed flush may have taken our writes' only error with it.
     volume.health().admit()
@@ -250,7 +250,9 @@ fn begin<E: Env>(log: &Shared<E>) {
     };
     let position = state.writer.position();
     let journaled = state.tasks.journaled.furthest().map_or(0, |entry| entry.position);
-    let new_bytes = position.saturating_sub(journaled.max(state.tasks.flusher.durable_position()));
+    // The scheduler shortens the commits of a bulk topic, so its backlog chooses the route.
+    let end = if log.flow.is_bulk() && position > journaled { state.tail.end() } else { position };
+    let new_bytes = end.saturating_sub(journaled.max(state.tasks.flusher.durable_position()));
     state.tasks.journaled.count_commit(new_bytes);
     state.tasks.flusher.begin(position, target);
 }
@@ -268,6 +270,7 @@ fn end<E: Env>(log: &Rc<Shared<E>>) {
         // Acknowledge regardless of the current settings: `flush.messages` may have changed since
         // the request, and durable records satisfy any value.
         state.offsets.acknowledge(target);
+        log.flow.note_commit();
         state.offsets
     };
     log.changed.notify();

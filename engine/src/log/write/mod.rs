@@ -14,6 +14,7 @@ pub(crate) mod flush;
 pub(crate) mod journal;
 pub(crate) mod out_of_space;
 pub(crate) mod periodic_check;
+mod pieces;
 pub(crate) mod preallocate;
 pub(crate) mod producer_expiry;
 pub(crate) mod recovery_point;

@@ -11,15 +11,10 @@
 
 use std::{io, ops::Range, rc::Rc};
 
-use super::{checkpoint, displaced, out_of_space, recycle, seal};
+use super::{checkpoint, displaced, out_of_space, pieces, recycle, seal};
 use crate::{
     error::Error,
-    io::{
-        Disk, DiskFile, Env, OpenMode,
-        health::SpaceClaim,
-        race,
-        scheduler::{IoClass, Request},
-    },
+    io::{Disk, DiskFile, Env, OpenMode, health::SpaceClaim, scheduler::IoClass},
     limits::{ALLOCATE_FROM_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_RESERVE_TIMES},
     log::{
         format::names::{LOG_SUFFIX, file_name},
@@ -172,32 +167,29 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
     Ok(())
 }
 
-/// Writes in pieces that wait for the device's scheduler, unless a commit needs the space.
+/// Writes in pieces that wait for the device's scheduler, unless a light commit needs the space.
 async fn write_zeros<E: Env>(
     shared: &Shared<E>,
     file: &FileOf<E>,
     mut left: Range<u64>,
 ) -> io::Result<()> {
-    let scheduler = shared.disk().scheduler();
-    let is_urgent = || {
-        let state = shared.state.borrow();
-        let next = state.segments.get(state.first_unwritten())?;
-        (state.writer.class() == IoClass::Commit && next.size > next.preallocated).then_some(())
-    };
     while !left.is_empty() {
-        let class = match shared.state.borrow().writer.class() {
-            IoClass::Commit => IoClass::SegmentWrite,
-            class => class,
-        };
-        let bytes = left.end - left.start;
-        let admitted = scheduler.admit(Request::long_write(class, ALIGNMENT, bytes));
-        let grant = race(admitted, shared.changed.wait_for(is_urgent)).await;
-        let length = grant.as_ref().map_or(bytes, |it| it.bytes().min(bytes));
-        let length = length - length % ALIGNMENT;
-        scheduler.run(grant, || file.write_zeros(left.start, length)).await?;
+        let grant = pieces::admit(shared, left.end - left.start, false, class_of_zeros).await;
+        let length = pieces::length(grant.as_ref(), left.end - left.start);
+        shared.disk().scheduler().run(grant, || file.write_zeros(left.start, length)).await?;
         left.start += length;
     }
     Ok(())
+}
+
+fn class_of_zeros<E: Env>(shared: &Shared<E>) -> IoClass {
+    let state = shared.state.borrow();
+    let next = state.segments.get(state.first_unwritten());
+    let is_ahead = next.is_none_or(|next| next.size <= next.preallocated);
+    match pieces::class_of(shared) {
+        IoClass::Commit | IoClass::BulkCommit if is_ahead => IoClass::SegmentWrite,
+        class => class,
+    }
 }
 
 /// Fails as a full disk does if the step would take the headroom of a cluster member.

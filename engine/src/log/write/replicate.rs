@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use super::{
-    append::{self, AppendError},
+    append::{self, AppendError, Source},
     checkpoint, displaced, flush,
 };
 use crate::{
@@ -28,6 +28,16 @@ pub(crate) fn append<E: Env>(
     payload: &Chain,
     now_ms: i64,
 ) -> std::result::Result<(), AppendError> {
+    append_from(shared, header, payload, Source::Leader, now_ms)
+}
+
+fn append_from<E: Env>(
+    shared: &Rc<Shared<E>>,
+    header: &Header,
+    payload: &Chain,
+    source: Source,
+    now_ms: i64,
+) -> std::result::Result<(), AppendError> {
     if let Some(error) = shared.failure() {
         return Err(AppendError::Failed(error));
     }
@@ -36,7 +46,8 @@ pub(crate) fn append<E: Env>(
         flush::request(shared);
         return Err(AppendError::Busy);
     }
-    let reserve = || append::reserve(shared, &mut shared.state.borrow_mut(), header, now_ms);
+    let reserve =
+        || append::reserve(shared, &mut shared.state.borrow_mut(), header, source, now_ms);
     reserve().or_else(|_| {
         append::free_memory(shared, header.size_bytes());
         reserve()
@@ -62,7 +73,7 @@ pub(crate) fn append_mirrored<E: Env>(
         return Err(AppendError::TooManyTransactions);
     }
     drop(state);
-    append(shared, header, payload, now_ms)
+    append_from(shared, header, payload, Source::Client, now_ms)
 }
 
 #[derive(PartialEq, Eq)]

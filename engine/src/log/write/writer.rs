@@ -1,27 +1,26 @@
 //! The writer task of one log. It keeps one direct write in flight, and appends that arrive
 //! meanwhile go into the next write. The task ends when all that was asked for is written.
 //!
+//! The scheduler may split a write at any block. The pieces follow one another, so a kill leaves no
+//! hole, and the written position moves only after the last.
+//!
 //! A write covers the aligned range from the last incomplete block to the end of the segment, in
 //! preallocated space only. An append may replace the zero padding of the last block while the
 //! device reads it. That is harmless, because the next write covers those bytes again. Disks that
 //! need stable writes are not written directly. A failed write is final for the log.
 
-use std::rc::Rc;
+use std::{future::pending, io, ops::Range, rc::Rc};
 
-use super::{flush, preallocate};
+use super::{flush, pieces, preallocate};
 use crate::{
     io::{
         DiskFile, Env,
         buf::IoRange,
         race,
-        scheduler::{Grant, IoClass, Request},
+        scheduler::{Grant, IoClass},
     },
-    limits::{BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES},
-    log::state::{
-        FileOf, Shared, State,
-        tail::Ranges,
-        tasks::{flusher::FlushGroup, journaled::JournalKind},
-    },
+    limits::{BACKLOG_BYTES, BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES},
+    log::state::{FileOf, Shared, State},
     planted::{AnyBug, is_planted},
     types::Offset,
 };
@@ -37,8 +36,9 @@ enum Step<F> {
 
 struct Write<F> {
     file: Rc<F>,
-    ranges: Ranges,
-    at: u64,
+    /// The virtual position of the file's start, and the blocks to write in the file.
+    origin: u64,
+    blocks: Range<u64>,
     /// Virtual position and offset that are with the device once it completes.
     end: u64,
     end_offset: Offset,
@@ -55,13 +55,22 @@ pub(crate) fn kick<E: Env>(shared: &Rc<Shared<E>>) {
 
 async fn run<E: Env>(shared: Rc<Shared<E>>) {
     while shared.state.borrow().writer.is_required() {
-        let (grant, max_bytes) = match is_scheduled(&shared) {
-            true => Box::pin(admit(&shared)).await.unzip(),
-            false => (None, None),
+        shared.volume.flows().advance(shared.env.monotonic_ns());
+        let flushes = shared.volume.flush_queue(flush::commit_group(&shared));
+        let mut turn = if takes_turns(&shared) { Some(flushes.write_turn().await) } else { None };
+        // The appends that arrive during this wait join the write, so expect as much as last time.
+        let bytes = shared.state.borrow().unwritten_bytes();
+        let usual_bytes = shared.state.borrow().tasks.journaled.commit_bytes();
+        let admitted = pieces::admit(&shared, bytes.max(usual_bytes), false, pieces::class_of);
+        // No flush waits for a write that is in the scheduler's queue.
+        let give_up_turn = async {
+            turn = None;
+            pending().await
         };
-        let is_bulk = grant.is_none() && is_bulk(&shared.state.borrow());
-        let flushes = shared.volume.flush_queue(FlushGroup::Commits);
-        let turn = if is_bulk { Some(flushes.write_turn().await) } else { None };
+        let grant = race(admitted, give_up_turn).await.flatten();
+        // An fsync follows each write, which keeps the device's cache as short as its queue.
+        let max_bytes =
+            grant.as_ref().map(|it| it.bytes().max(shared.disk().scheduler().window_bytes()));
         let step = next_step(&mut shared.state.borrow_mut(), max_bytes.unwrap_or(u64::MAX));
         match step {
             Step::Nothing => break,
@@ -74,12 +83,8 @@ async fn run<E: Env>(shared: Rc<Shared<E>>) {
             }
             Step::Write(write) => {
                 preallocate::start_ahead(&shared);
-                let length = write.ranges.iter().map(|range| range.len() as u64).sum();
-                let is_covered = write.file.flush_covers(write.at, length);
-                let request = || write.file.write_at(&write.ranges, write.at);
-                match shared.disk().scheduler().run(grant, request).await {
-                    Ok(()) => complete(&shared, &write, is_covered),
-                    Err(error) => shared.fail_io("write to the active segment", &error),
+                if let Err(error) = write_pieces(&shared, &write, grant).await {
+                    shared.fail_io("write to the active segment", &error);
                 }
             }
         }
@@ -92,34 +97,42 @@ async fn run<E: Env>(shared: Rc<Shared<E>>) {
     shared.changed.notify();
 }
 
-/// Whether the next write waits for the device's scheduler. A failed log has none.
-fn is_scheduled<E: Env>(shared: &Shared<E>) -> bool {
+async fn write_pieces<E: Env>(
+    shared: &Rc<Shared<E>>,
+    write: &Write<FileOf<E>>,
+    mut grant: Option<Grant>,
+) -> io::Result<()> {
+    let (mut left, mut is_covered) = (write.blocks.clone(), true);
+    while !left.is_empty() {
+        if left.start > write.blocks.start {
+            grant = pieces::admit(shared, left.end - left.start, true, pieces::class_of).await;
+        }
+        let length = pieces::length(grant.as_ref(), left.end - left.start);
+        let ranges = {
+            let (mut state, from) = (shared.state.borrow_mut(), write.origin + left.start);
+            if state.status.has_failed() {
+                return Ok(());
+            }
+            state.tail.io_ranges(from, write.end.min(from + length))
+        };
+        let bytes: usize = ranges.iter().map(IoRange::len).sum();
+        assert!(bytes as u64 == length, "a write covers its aligned span");
+        is_covered &= write.file.flush_covers(left.start, length);
+        let request = || write.file.write_at(&ranges, left.start);
+        shared.disk().scheduler().run(grant.take(), request).await?;
+        left.start += length;
+    }
+    complete(shared, write, is_covered);
+    Ok(())
+}
+
+/// Whether the next write waits for the flush in flight, and gathers more meanwhile. A small write
+/// of a light topic does not wait, and a bulk topic with a backlog keeps the device busy instead.
+fn takes_turns<E: Env>(shared: &Shared<E>) -> bool {
     let state = shared.state.borrow();
-    state.writer.class() != IoClass::Commit && !state.status.has_failed()
-}
-
-/// Waits for the device's scheduler, and returns the write's size limit with its grant. Returns
-/// `None` as soon as an acknowledgement needs the write.
-async fn admit<E: Env>(shared: &Shared<E>) -> Option<(Grant, u64)> {
-    let (request, least_bytes) = {
-        let state = shared.state.borrow();
-        let (class, from) = (state.writer.class(), state.writer.position());
-        let journal = shared.volume.journal(JournalKind::of(&state.settings));
-        // Behind a journal, the usual write has grown somewhat by its turn, and is not split.
-        let usual_bytes = if class == IoClass::CatchUp { 0 } else { journal.segment_write_bytes() };
-        let first_bytes = state.tail.limit(from, 0, Offset(i64::MAX)) - from;
-        let least_bytes = first_bytes.max(usual_bytes * 3 / 2);
-        (Request::long_write(class, least_bytes, state.unwritten_bytes()), least_bytes)
-    };
-    let is_urgent = shared.changed.wait_for(|| (!is_scheduled(shared)).then_some(()));
-    let grant = race(shared.disk().scheduler().admit(request), is_urgent).await?;
-    let max_bytes = grant.bytes().max(least_bytes);
-    Some((grant, max_bytes))
-}
-
-/// Whether the next write is large, and an acknowledgement waits for its flush.
-fn is_bulk<E: Env>(state: &State<E>) -> bool {
-    state.unwritten_bytes() >= BULK_WRITE_BYTES
+    let sizes = if shared.flow.is_bulk() { 0..BACKLOG_BYTES } else { BULK_WRITE_BYTES..u64::MAX };
+    state.writer.class() == IoClass::Commit
+        && sizes.contains(&state.unwritten_bytes())
         && state.settings.flushes_every_message()
         && state.tasks.flusher.is_required()
 }
@@ -159,11 +172,9 @@ fn next_step<E: Env>(state: &mut State<E>, max_bytes: u64) -> Step<FileOf<E>> {
     let until = (end - segment.origin).next_multiple_of(ALIGNMENT);
     let from = (written - segment.origin) / ALIGNMENT * ALIGNMENT;
     assert!(from < until, "there is something to write");
-    let ranges = state.tail.io_ranges(segment.origin + from, end);
+    let origin = segment.origin;
     state.writer.submit(end_offset);
-    let bytes: usize = ranges.iter().map(IoRange::len).sum();
-    assert!(bytes as u64 == until - from, "a write covers its aligned span");
-    Step::Write(Write { file, ranges, at: from, end, end_offset })
+    Step::Write(Write { file, origin, blocks: from..until, end, end_offset })
 }
 
 /// Records a completed write. Unless it `is_covered` by a device flush, its file needs a sync.
@@ -179,6 +190,7 @@ fn complete<E: Env>(shared: &Rc<Shared<E>>, write: &Write<FileOf<E>>, is_covered
         let relaxed = !state.settings.flushes_every_message();
         if relaxed || is_planted(AnyBug::AcknowledgeAtWrite) {
             state.offsets.acknowledge(write.end_offset);
+            shared.flow.note_commit();
         }
         // Without a flush to come, this tells the appends that wait for memory.
         (relaxed || !state.tasks.flusher.is_required() || is_planted(AnyBug::AcknowledgeAtWrite))

@@ -15,4 +15,5 @@ pub mod query;
 pub mod reads;
 mod share;
 pub(super) mod statistics;
+pub(super) mod stored;
 mod tiers;

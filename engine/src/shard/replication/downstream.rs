@@ -4,10 +4,10 @@
 //! beside it. The follower's credit bounds what is in flight. A subscription that this shard cannot
 //! serve yet waits, because the follower may have heard of an election first.
 //!
-//! Feeds wait in one lane for each urgency, so a large backlog delays neither commits nor a small
-//! backlog. A lane of backlogs sends half a window, and more only after the follower has *stored*
-//! that. Little therefore queues at the follower's disk. Credit still returns at the append,
-//! because commits need it too.
+//! Feeds wait in one lane for each urgency, so a bulk topic delays no light one, and a large
+//! backlog delays neither commits nor a small backlog. A lane of backlogs sends only what the
+//! follower *stores* in a short time. Credit still returns at the append, because commits need it
+//! too.
 
 use std::{
     cell::{Cell, RefCell},
@@ -22,7 +22,7 @@ use super::{
     hosted,
     missing_start::lacked_by_both,
     role_updates::refresh_role,
-    window::Charge,
+    window::{Charge, Pending, Reserve},
 };
 use crate::{
     error::Kind,
@@ -61,14 +61,13 @@ struct Lane<E: Env> {
     cold: RefCell<VecDeque<(Rc<Feed<E>>, ColdRead)>>,
     /// Reads that are in progress, or in the pause that the rate limit puts after them.
     reads: Cell<usize>,
-    /// Bytes that are being read, and those of backlogs that the follower has not stored.
-    pending_bytes: Rc<Cell<usize>>,
+    pending: Rc<Pending>,
 }
 
 impl<E: Env> Lane<E> {
-    fn new() -> Self {
-        let (turns, cold, reads, pending_bytes) = Default::default();
-        Self { turns, cold, reads, pending_bytes }
+    fn new(buffer_bytes: usize) -> Self {
+        let (turns, cold, reads) = Default::default();
+        Self { turns, cold, reads, pending: Pending::new(buffer_bytes) }
     }
 
     fn is_empty(&self) -> bool {
@@ -84,7 +83,8 @@ pub(super) struct Downstream<E: Env> {
     waiting: RefCell<BTreeMap<u64, Subscribe>>,
     /// Feeds that want a turn and are in no lane yet.
     ready: RefCell<VecDeque<Rc<Feed<E>>>>,
-    lanes: [Lane<E>; 3],
+    lanes: [Lane<E>; 4],
+    reserve: Reserve,
     /// The size of the last read from disk, which is the estimate for the next one.
     read_bytes: Cell<usize>,
     /// The limit of `in_flight`.
@@ -103,13 +103,15 @@ pub(super) struct Downstream<E: Env> {
 
 impl<E: Env> Downstream<E> {
     pub(super) fn new(shard: Shard<E>, link: Rc<dyn Link>) -> Rc<Self> {
+        let buffer_bytes = shard.pool().budget_bytes();
         Rc::new(Self {
             shard,
             link,
             feeds: RefCell::default(),
             waiting: RefCell::default(),
             ready: RefCell::default(),
-            lanes: std::array::from_fn(|_| Lane::new()),
+            lanes: std::array::from_fn(|_| Lane::new(buffer_bytes)),
+            reserve: Reserve::default(),
             read_bytes: Cell::new(REPLICATION_WINDOW_BYTES),
             window: Cell::new(REPLICATION_WINDOW_BYTES),
             frame: RefCell::default(),
@@ -138,6 +140,7 @@ impl<E: Env> Downstream<E> {
         if self.silent_ms.get() > timeout_ms {
             self.link.close();
         }
+        self.reserve.tick(elapsed_ms);
         self.admit_waiting();
         // The high watermark may have begun to wait for a feed with a backlog.
         for urgency in [Urgency::SmallBacklog, Urgency::LargeBacklog] {
@@ -149,8 +152,9 @@ impl<E: Env> Downstream<E> {
         &self.lanes[urgency as usize]
     }
 
-    pub(super) fn pending_bytes(&self, urgency: Urgency) -> &Rc<Cell<usize>> {
-        &self.lane(urgency).pending_bytes
+    /// Counts `bytes` of a backlog as pending in their lane. Also returns the time.
+    pub(super) fn charge(&self, urgency: Urgency, bytes: usize) -> (Charge, u64) {
+        (self.lane(urgency).pending.charge(bytes), self.shard.env().monotonic_ns())
     }
 
     /// Has the waiting feeds checked again, after something that limits them has changed.
@@ -234,8 +238,9 @@ impl<E: Env> Downstream<E> {
                 }
             }
             ToLeader::Ack { session, ack_end, log_start } => {
-                return feed(session)
-                    .is_none_or(|it| it.acknowledge(Offset(ack_end), Offset(log_start)));
+                return feed(session).is_none_or(|it| {
+                    it.acknowledge(Offset(ack_end), Offset(log_start), self.shard.env())
+                });
             }
             ToLeader::Call { call, bytes } => {
                 return self.serve_call(call, bytes as usize, payload);
@@ -413,18 +418,20 @@ impl<E: Env> Downstream<E> {
     }
 
     async fn send(self: &Rc<Self>) {
-        let mut order = [Urgency::Awaited, Urgency::SmallBacklog, Urgency::LargeBacklog];
+        let mut order = Urgency::ALL;
         loop {
             self.has_work.wait().await;
             for feed in self.ready.borrow_mut().drain(..) {
-                if let Some(urgency) = feed.classify(self.shard.env()) {
+                if let Some(urgency) = feed.classify() {
                     self.lane(urgency).turns.borrow_mut().push_back(feed);
                 }
             }
             // If credit is scarce, each lane gets it first in turn.
-            if self.in_flight.get() < self.window.get() {
-                order.into_iter().for_each(|urgency| self.serve_lane(urgency));
+            let is_open = self.in_flight.get() < self.window.get() - self.reserve.bytes();
+            order.into_iter().for_each(|urgency| self.serve_lane(urgency));
+            if is_open {
                 order.rotate_left(1);
+                self.reserve.note_open();
             }
             if self.ready.borrow().is_empty() {
                 self.has_work.rearm();
@@ -444,9 +451,10 @@ impl<E: Env> Downstream<E> {
     /// blocked, so a large window takes no more of this shard's buffers than a small one.
     fn serve_lane(self: &Rc<Self>, urgency: Urgency) {
         let (lane, window) = (self.lane(urgency), self.window.get());
-        let limit = window.min(self.in_flight.get() + REPLICATION_READ_BYTES);
-        while self.in_flight.get() < limit
-            && (urgency == Urgency::Awaited || lane.pending_bytes.get() < window / 2)
+        let (is_light, before) = (urgency == Urgency::Light, self.in_flight.get());
+        let usable = if is_light { window } else { window - self.reserve.bytes() };
+        while self.in_flight.get() < usable.min(before + REPLICATION_READ_BYTES)
+            && (urgency.is_awaited() || lane.pending.has_room(window))
         {
             if !lane.cold.borrow().is_empty() && self.may_read(urgency) {
                 self.start_read(urgency);
@@ -456,6 +464,9 @@ impl<E: Env> Downstream<E> {
             if let Some(read) = feed.take_turn() {
                 lane.cold.borrow_mut().push_back((feed, read));
             }
+        }
+        if is_light {
+            self.reserve.count_light(self.in_flight.get() - before);
         }
     }
 
@@ -471,8 +482,8 @@ impl<E: Env> Downstream<E> {
         let may_add_one = || {
             let is_rate_enough = (reads as u64) < self.catch_up_rate() / LANE_READ_BYTES_PER_SECOND;
             reads < LANE_READS_MAX
-                && lane.pending_bytes.get() < window / 2
-                && (urgency == Urgency::Awaited || is_rate_enough)
+                && lane.pending.has_room(window)
+                && (urgency.is_awaited() || is_rate_enough)
                 && self.shard.pool().leaves_reserve((reads + 1) * self.read_bytes.get())
         };
         self.in_flight.get() < window / 4 * quarters && (reads == 0 || may_add_one())
@@ -481,7 +492,7 @@ impl<E: Env> Downstream<E> {
     fn start_read(self: &Rc<Self>, urgency: Urgency) {
         let (link, lane) = (self.clone(), self.lane(urgency));
         let Some((feed, read)) = lane.cold.borrow_mut().pop_front() else { return };
-        let estimate = Charge::new(&lane.pending_bytes, self.read_bytes.get());
+        let estimate = lane.pending.charge(self.read_bytes.get());
         assert!(lane.reads.get() < LANE_READS_MAX, "the reads of a lane are bounded");
         lane.reads.update(|reads| reads + 1);
         self.shard.env().spawn(Box::pin(async move {

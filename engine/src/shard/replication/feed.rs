@@ -20,10 +20,21 @@ use crate::{
 /// Decides in which lane of its link a feed waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Urgency {
-    /// The high watermark waits for the follower.
-    Awaited,
+    /// The high watermark of a light topic waits for the follower.
+    Light,
+    /// That of a bulk topic does.
+    Bulk,
     SmallBacklog,
     LargeBacklog,
+}
+
+impl Urgency {
+    pub(super) const ALL: [Self; 4] =
+        [Self::Light, Self::Bulk, Self::SmallBacklog, Self::LargeBacklog];
+
+    pub(super) fn is_awaited(self) -> bool {
+        matches!(self, Self::Light | Self::Bulk)
+    }
 }
 
 /// See the module.
@@ -80,7 +91,7 @@ impl<E: Env> Feed<E> {
             has_ended: Cell::new(false),
             lag: Cell::new(i64::MAX),
             allowance: Cell::new(None),
-            urgency: Cell::new(Urgency::Awaited),
+            urgency: Cell::new(Urgency::Light),
             unstored: RefCell::default(),
         })
     }
@@ -97,14 +108,13 @@ impl<E: Env> Feed<E> {
     }
 
     /// Determines the urgency of its next turn. `None` if it has ended.
-    pub(super) fn classify(&self, env: &E) -> Option<Urgency> {
+    pub(super) fn classify(&self) -> Option<Urgency> {
         let partition = self.partition()?;
         self.urgency.set(if partition.ask_leader(|it| it.waits_for(self.follower))? {
-            Urgency::Awaited
+            if partition.log().is_bulk() { Urgency::Bulk } else { Urgency::Light }
         } else {
             let (log, offsets) = (partition.log(), partition.log().offsets());
             let (from, end) = (self.next.get().max(offsets.log_start()), offsets.log_end());
-            self.unstored.borrow_mut().observe(end.distance_from(from), env.monotonic_ns());
             let is_small = log.bytes_between(from, end) <= SMALL_BACKLOG_BYTES;
             if is_small { Urgency::SmallBacklog } else { Urgency::LargeBacklog }
         });
@@ -132,13 +142,18 @@ impl<E: Env> Feed<E> {
     }
 
     /// Returns `false` if the follower claims what it was never sent.
-    pub(super) fn acknowledge(self: &Rc<Self>, ack_end: Offset, log_start: Offset) -> bool {
+    pub(super) fn acknowledge(
+        self: &Rc<Self>,
+        ack_end: Offset,
+        log_start: Offset,
+        env: &E,
+    ) -> bool {
         let is_plausible = ack_end <= self.next.get();
         if let Some(partition) = self.partition().filter(|_| is_plausible) {
             partition
                 .update_leader(|leader, _| leader.acknowledged(self.follower, ack_end, log_start));
         }
-        self.unstored.borrow_mut().release(ack_end);
+        self.unstored.borrow_mut().release(ack_end, || env.monotonic_ns());
         if self.unverified_end.get().is_some_and(|end| end <= log_start) {
             self.unverified_end.set(None);
             self.request_turn();
@@ -214,9 +229,9 @@ impl<E: Env> Feed<E> {
         self.allowance.set(self.allowance.get().map(|left| left - i64::from(bytes)));
         let (high_watermark, log_start) = (marks.0.0, start.0);
         downstream.push(ToFollower::Records { session, bytes, high_watermark, log_start }, batches);
-        if at > 0 && self.urgency.get() != Urgency::Awaited {
-            let total = downstream.pending_bytes(self.urgency.get());
-            self.unstored.borrow_mut().add(self.next.get(), at, total);
+        if at > 0 && !self.urgency.get().is_awaited() {
+            let (charge, now_ns) = downstream.charge(self.urgency.get(), at);
+            self.unstored.borrow_mut().add(self.next.get(), charge, now_ns);
         }
         if at > 0 && self.next.get() < offsets.log_end() {
             self.request_turn();

@@ -76,7 +76,7 @@ use crate::{
     limits::{CLOCK_STEP_MAX, HEARTBEAT_INTERVAL, PEER_CONNECTIONS_MAX},
     meta::{Image, NO_LEADER, PartitionState},
     peer::control::{LogReport, PartitionAction, PartitionRequest},
-    replica::Leader,
+    replica::{Leader, Pace},
     types::{NodeId, TopicPartition},
 };
 
@@ -169,6 +169,7 @@ pub(super) struct Replicator<E: Env> {
     serves_from_followers: bool,
     upstreams: RefCell<BTreeMap<LeaderShard, Rc<Upstream<E>>>>,
     downstreams: RefCell<Vec<Rc<Downstream<E>>>>,
+    pace: RefCell<Pace>,
     last_session: Cell<u64>,
     faults: Rc<Faults<E>>,
     log_reports: LogReports,
@@ -207,6 +208,7 @@ impl<E: Env> Replicator<E> {
             image: newest.clone(),
             upstreams: RefCell::default(),
             downstreams: RefCell::default(),
+            pace: RefCell::default(),
             last_session: Cell::new(0),
             faults,
             log_reports: LogReports::default(),

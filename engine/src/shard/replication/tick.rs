@@ -33,6 +33,7 @@ pub(super) async fn run<E: Env>(shard: &Shard<E>, elapsed_ms: u64) {
         any_ms: config.cluster.lag_max_ms,
         copy_pause_ms: COPY_PAUSE_MAX_MS,
     };
+    replicator.pace.borrow_mut().tick(elapsed_ms, limits.any_ms);
     let mut tick = Tick { elapsed_ms, limits, lag_ms: 0, requests: ControllerRequests::default() };
     let (active, mut without_role) = (shard.inner.partitions.active().take(), Vec::new());
     replicator.vitals.tick();
@@ -72,7 +73,8 @@ impl Tick {
         let offsets = partition.log().offsets();
         let proposal = partition.update_leader(|leader, feeds| {
             let (committed, ack_end) = (offsets.high_watermark(), offsets.ack_end());
-            let proposal = leader.tick(elapsed_ms, committed, ack_end, limits).cloned();
+            let pace = &mut replicator.pace.borrow_mut();
+            let proposal = leader.tick(elapsed_ms, committed, ack_end, limits, pace).cloned();
             self.lag_ms = leader.longest_lag_ms().max(self.lag_ms);
             for feed in feeds.iter() {
                 let rate = replicator.rate(partition.id, feed.follower(), leader);
@@ -82,7 +84,8 @@ impl Tick {
             proposal
         });
         let is_full = partition.log().failure().is_some();
-        let should_resign = partition.ask_leader(|it| it.should_resign(is_full, limits));
+        let should_resign =
+            partition.ask_leader(|it| it.should_resign(is_full, limits, &replicator.pace.borrow()));
         if should_resign == Some(true) && replicator.vitals.has_majority() {
             let name = shard.name_of(partition.id);
             crate::notice!("millrace: handing {name} over, because its disk is full or stalled");

@@ -7,9 +7,11 @@
 use std::{cell::Cell, collections::VecDeque, rc::Rc, time::Duration};
 
 use crate::{
+    io::delay_window::DelayWindow,
     limits::{
-        BACKLOG_TREND_NS, GROWING_BACKLOG_FACTOR, REPLICATION_GRANT_SHARE,
-        REPLICATION_WINDOW_BYTES, REPLICATION_WINDOW_BYTES_MAX, REPLICATION_WINDOW_BYTES_PER_US,
+        BACKLOG_TREND_NS, LINK_RESERVE_BYTES, LINK_STARVED_MS, PROTECTION_NS,
+        REPLICATION_GRANT_SHARE, REPLICATION_WINDOW_BYTES, REPLICATION_WINDOW_BYTES_MAX,
+        REPLICATION_WINDOW_BYTES_PER_US, UNSTORED_BACKLOG_SHARE,
     },
     types::Offset,
 };
@@ -31,54 +33,104 @@ pub(super) fn grant(
         .min(budget.saturating_sub(granted))
 }
 
-/// Bytes that count towards a total until this is dropped.
-pub(super) struct Charge(Rc<Cell<usize>>, usize);
+/// The part of a link's window that stays unused, so that light topics queue behind little.
+#[derive(Default)]
+pub(super) struct Reserve {
+    /// What light topics have sent recently. It is halved at each tick.
+    light_bytes: Cell<usize>,
+    left_ms: Cell<u64>,
+    /// The time since the other lanes last had credit.
+    closed_ms: Cell<u64>,
+}
 
-impl Charge {
-    pub(super) fn new(total: &Rc<Cell<usize>>, bytes: usize) -> Self {
-        total.update(|total| total + bytes);
-        Self(total.clone(), bytes)
+impl Reserve {
+    pub(super) fn count_light(&self, bytes: usize) {
+        if bytes > 0 {
+            self.light_bytes.update(|sum| sum + bytes);
+            self.left_ms.set(PROTECTION_NS / 1_000_000);
+        }
     }
+
+    pub(super) fn note_open(&self) {
+        self.closed_ms.set(0);
+    }
+
+    pub(super) fn tick(&self, elapsed_ms: u64) {
+        self.closed_ms.update(|ms| ms + elapsed_ms);
+        self.light_bytes.update(|sum| sum / 2);
+        self.left_ms.update(|left| left.saturating_sub(elapsed_ms));
+    }
+
+    /// Light topics that fill the link together get no reserve, or they would starve the others.
+    pub(super) fn bytes(&self) -> usize {
+        let applies = self.left_ms.get() > 0 && self.closed_ms.get() < LINK_STARVED_MS;
+        let bytes = if applies { LINK_RESERVE_BYTES } else { 0 };
+        bytes.saturating_sub(self.light_bytes.get())
+    }
+}
+
+/// The bytes of one lane that are being read, and those of backlogs that the follower has not
+/// stored.
+pub(super) struct Pending {
+    bytes: Cell<usize>,
+    window: Cell<DelayWindow>,
+}
+
+impl Pending {
+    pub(super) fn new(buffer_bytes: usize) -> Rc<Self> {
+        let (least, most) = (REPLICATION_WINDOW_BYTES / 2, buffer_bytes / UNSTORED_BACKLOG_SHARE);
+        let window = Cell::new(DelayWindow::new(least as u64, most as u64));
+        Rc::new(Self { bytes: Cell::new(0), window })
+    }
+
+    /// Whether they are less than the follower stores in a short time, or than half of the link's
+    /// window.
+    pub(super) fn has_room(&self, link_window: usize) -> bool {
+        self.bytes.get() < link_window / 2 || (self.bytes.get() as u64) < self.window.get().bytes()
+    }
+
+    pub(super) fn charge(self: &Rc<Self>, bytes: usize) -> Charge {
+        let ahead_bytes = self.bytes.replace(self.bytes.get() + bytes);
+        Charge { lane: self.clone(), bytes, ahead_bytes }
+    }
+}
+
+/// Bytes that are pending until this is dropped.
+pub(super) struct Charge {
+    lane: Rc<Pending>,
+    bytes: usize,
+    ahead_bytes: usize,
 }
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        assert!(self.1 <= self.0.get(), "a total holds all its charges");
-        self.0.update(|total| total - self.1);
+        assert!(self.bytes <= self.lane.bytes.get(), "a total holds all its charges");
+        self.lane.bytes.update(|total| total - self.bytes);
     }
 }
 
 /// What a replica that catches up was sent and has not stored yet.
 #[derive(Default)]
 pub(super) struct Unstored {
-    /// The end offset of each message.
-    messages: VecDeque<(Offset, Charge)>,
-    /// When the backlog was last sampled, and its size in offsets.
-    sample: Option<(u64, i64)>,
-    is_growing: bool,
+    /// The end offset of each message, and when it was sent.
+    messages: VecDeque<(Offset, u64, Charge)>,
 }
 
 impl Unstored {
-    /// Notes that `backlog` offsets are still to be sent.
-    pub(super) fn observe(&mut self, backlog: i64, now_ns: u64) {
-        let (then_ns, before) = *self.sample.get_or_insert((now_ns, backlog));
-        if now_ns >= then_ns + BACKLOG_TREND_NS {
-            (self.sample, self.is_growing) = (Some((now_ns, backlog)), backlog > before);
-        }
-    }
-
-    /// Charges a message to `total`. It counts less while producers are faster than the copy,
-    /// because a disk with slow flushes needs larger writes to catch up at all.
-    pub(super) fn add(&mut self, end: Offset, bytes: usize, total: &Rc<Cell<usize>>) {
-        assert!(bytes > 0, "a message without records is never acknowledged");
-        let bytes = if self.is_growing { bytes.div_ceil(GROWING_BACKLOG_FACTOR) } else { bytes };
-        self.messages.push_back((end, Charge::new(total, bytes)));
+    pub(super) fn add(&mut self, end: Offset, charge: Charge, now_ns: u64) {
+        assert!(charge.bytes > 0, "a message without records is never acknowledged");
+        self.messages.push_back((end, now_ns, charge));
     }
 
     /// The replica has stored everything below `ack_end`.
-    pub(super) fn release(&mut self, ack_end: Offset) {
-        while self.messages.front().is_some_and(|(end, _)| *end <= ack_end) {
-            self.messages.pop_front();
+    pub(super) fn release(&mut self, ack_end: Offset, now_ns: impl Fn() -> u64) {
+        while let Some((_, sent_ns, charge)) = self.messages.pop_front_if(|it| it.0 <= ack_end) {
+            let mut window = charge.lane.window.get();
+            // The lane says nothing about the follower's disk while it is nearly empty.
+            if (charge.ahead_bytes + charge.bytes) as u64 > window.bytes() / 2 {
+                window.complete(charge.bytes as u64, charge.ahead_bytes as u64, now_ns() - sent_ns);
+            }
+            charge.lane.window.set(window);
         }
     }
 }
@@ -127,16 +179,24 @@ mod tests {
     }
 
     #[test]
-    fn bytes_count_until_they_are_stored_and_less_while_the_backlog_grows() {
-        let (mut unstored, total) = (Unstored::default(), Rc::default());
-        for (second, backlog, end, expected) in [(0, 50, 1, 80), (1, 60, 2, 90), (2, 40, 3, 170)] {
-            unstored.observe(backlog, second * BACKLOG_TREND_NS);
-            unstored.add(Offset(end), 80, &total);
-            assert_eq!(total.get(), expected);
+    fn a_backlog_fills_the_followers_disk_whatever_its_latency() {
+        const MS: u64 = 1_000_000;
+        for latency_ms in [1, 60, 250] {
+            let (mut unstored, lane) = (Unstored::default(), Pending::new(256 << 20));
+            let (mut due, mut busy_until_ms, mut sent) = (VecDeque::new(), 0, 0);
+            for now_ms in 0..30_000 {
+                while let Some((_, end)) = due.pop_front_if(|(at_ms, _)| *at_ms <= now_ms) {
+                    unstored.release(Offset(end), || now_ms * MS);
+                }
+                while lane.has_room(REPLICATION_WINDOW_BYTES) {
+                    (sent, busy_until_ms) = (sent + 1, now_ms.max(busy_until_ms) + 10);
+                    unstored.add(Offset(sent), lane.charge(500_000), now_ms * MS);
+                    due.push_back((busy_until_ms + latency_ms, sent));
+                }
+            }
+            assert!((2_400..3_100).contains(&sent), "{latency_ms} ms: {sent} of 3,000");
+            drop(unstored);
+            assert_eq!(lane.bytes.get(), 0);
         }
-        unstored.release(Offset(2));
-        assert_eq!(total.get(), 80);
-        drop(unstored);
-        assert_eq!(total.get(), 0);
     }
 }

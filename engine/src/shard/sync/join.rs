@@ -5,6 +5,7 @@
 //! partition that no longer exists.
 
 use std::{
+    any::Any,
     cell::{Cell, RefCell},
     future::poll_fn,
     rc::Rc,
@@ -20,6 +21,7 @@ struct Shared<T> {
     results: RefCell<Answers<T>>,
     remaining: Cell<usize>,
     waker: RefCell<Option<Waker>>,
+    guard: Cell<Option<Rc<dyn Any>>>,
 }
 
 /// The waiting end: completes when every slot has its answer.
@@ -44,6 +46,7 @@ impl<T> Join<T> {
                 results: RefCell::new(results),
                 remaining: Cell::new(count),
                 waker: RefCell::new(None),
+                guard: Cell::new(None),
             }),
         }
     }
@@ -52,6 +55,12 @@ impl<T> Join<T> {
     #[must_use]
     pub fn slot(&self, index: usize) -> Slot<T> {
         Slot { shared: self.shared.clone(), index }
+    }
+
+    /// Keeps `guard` until every slot has its answer or the join is dropped.
+    #[doc(hidden)]
+    pub fn hold(&self, guard: Rc<dyn Any>) {
+        self.shared.guard.set((self.shared.remaining.get() > 0).then_some(guard));
     }
 
     /// All answers in order; `None` where a slot was dropped.
@@ -83,6 +92,12 @@ impl<T> Join<T> {
     }
 }
 
+impl<T> Drop for Join<T> {
+    fn drop(&mut self) {
+        self.shared.guard.take();
+    }
+}
+
 impl<T> Slot<T> {
     /// Whether the join or another slot is still there.
     pub(super) fn is_awaited(&self) -> bool {
@@ -100,10 +115,9 @@ impl<T> Drop for Slot<T> {
         let remaining = self.shared.remaining.get();
         assert!(remaining > 0, "each slot of a join is dropped once");
         self.shared.remaining.set(remaining - 1);
-        if remaining == 1
-            && let Some(waker) = self.shared.waker.borrow_mut().take()
-        {
-            waker.wake();
+        if remaining == 1 {
+            self.shared.guard.take();
+            self.shared.waker.take().into_iter().for_each(Waker::wake);
         }
     }
 }

@@ -106,7 +106,7 @@ impl ResponseBudget {
         let least_bytes = batch_bytes.max(RESPONSE_RESERVATION_MIN_BYTES);
         let bytes = wanted_bytes.min(free_bytes / RESPONSE_RESERVATION_DIVISOR).max(least_bytes);
         self.reserved_bytes.update(|reserved| reserved + bytes);
-        Reservation { budget: self.clone(), bytes }
+        Reservation { budget: self.clone(), bytes: Cell::new(bytes) }
     }
 
     fn wake_first(&self) {
@@ -119,24 +119,29 @@ impl ResponseBudget {
 /// The memory of one fetch while it reads.
 pub(in crate::shard) struct Reservation {
     budget: Rc<ResponseBudget>,
-    bytes: usize,
+    bytes: Cell<usize>,
 }
 
 impl Reservation {
     pub(in crate::shard) fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes.get()
+    }
+
+    pub(in crate::shard) fn release(&self) {
+        self.budget.reserved_bytes.update(|reserved| reserved - self.bytes.take());
+        self.budget.wake_first();
     }
 
     /// Whether the response may have a first batch of this size, which only the read has shown.
     pub(in crate::shard) fn admits(&self, batch_bytes: usize) -> bool {
-        batch_bytes <= self.bytes || self.budget.used_bytes() - self.bytes < self.budget.max_bytes
+        batch_bytes <= self.bytes()
+            || self.budget.used_bytes() - self.bytes() < self.budget.max_bytes
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.budget.reserved_bytes.update(|reserved| reserved - self.bytes);
-        self.budget.wake_first();
+        self.release();
     }
 }
 

@@ -2,11 +2,12 @@
 
 use crate::types::Offset;
 
-/// A volume flushes each of these groups on its own, so that a commit never waits for the fsyncs
-/// of a backlog.
+/// A volume flushes each of these groups on its own, so that a light commit never waits for the
+/// writes and fsyncs of a bulk load or a backlog.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FlushGroup {
     Commits,
+    Bulk,
     CatchUp,
 }
 

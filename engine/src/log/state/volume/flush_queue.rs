@@ -28,7 +28,6 @@ pub(crate) struct FlushQueue<E: Env> {
     logs: RefCell<Vec<Weak<Shared<E>>>>,
     phase: Cell<Phase>,
     has_work: Event,
-    device_flushes: Cell<u64>,
     /// A flush waits for the bulk writes or is in flight, so no other bulk write may start.
     holds_writes: Cell<bool>,
     bulk_writes: Cell<usize>,
@@ -64,7 +63,6 @@ impl<E: Env> FlushQueue<E> {
             logs: RefCell::default(),
             phase: Cell::new(Phase::NotSpawned),
             has_work: Event::default(),
-            device_flushes: Cell::new(0),
             holds_writes: Cell::new(false),
             bulk_writes: Cell::new(0),
             turn_changed: Event::default(),
@@ -108,14 +106,29 @@ impl<E: Env> FlushQueue<E> {
     pub(crate) async fn wait_for_work(&self) {
         self.has_work.wait_for(|| (self.phase.get() == Phase::Flushing).then_some(())).await;
     }
+}
 
-    /// Counts a completed flush of the whole device.
-    pub(crate) fn count_device_flush(&self) {
-        self.device_flushes.update(|flushes| flushes + 1);
+/// The flushes of the whole device. They take turns, because the kernel reports an error to only
+/// one of the fsyncs on a descriptor.
+#[derive(Default)]
+pub(crate) struct DeviceFlushes {
+    requested: Cell<u64>,
+    completed: Cell<u64>,
+    changed: Event,
+}
+
+impl DeviceFlushes {
+    /// Runs `flush` after the earlier ones. The caller must not drop the future.
+    pub(crate) async fn in_turn<T>(&self, flush: impl Future<Output = T>) -> T {
+        let number = self.requested.replace(self.requested.get() + 1);
+        self.changed.wait_for(|| (self.completed.get() == number).then_some(())).await;
+        let result = flush.await;
+        assert_eq!(self.completed.replace(number + 1), number, "one flush runs at a time");
+        self.changed.notify();
+        result
     }
 
-    /// Flushes of the whole device completed so far.
-    pub(super) fn device_flushes(&self) -> u64 {
-        self.device_flushes.get()
+    pub(super) fn count(&self) -> u64 {
+        self.completed.get()
     }
 }

@@ -65,6 +65,8 @@ pub(crate) struct Journal<E: Env> {
     files: RefCell<Vec<Rc<JournalFile<E>>>>,
     queue: RefCell<Vec<Weak<Shared<E>>>>,
     deferred: RefCell<VecDeque<(Weak<Shared<E>>, Job)>>,
+    /// Whether a log was light when it was queued.
+    has_light: Cell<bool>,
     has_blocked_producer: Cell<bool>,
     /// The bytes that the next commit waits for.
     awaited_bytes: Cell<u64>,
@@ -85,6 +87,10 @@ pub(crate) struct Journal<E: Env> {
     progressed: Event,
 }
 
+fn is_light<E: Env>(log: &Weak<Shared<E>>) -> bool {
+    log.upgrade().is_some_and(|log| !log.flow.is_bulk())
+}
+
 impl<E: Env> Journal<E> {
     /// A journal without files.
     pub(super) fn new(kind: JournalKind) -> Self {
@@ -95,6 +101,7 @@ impl<E: Env> Journal<E> {
             files: RefCell::default(),
             queue: RefCell::default(),
             deferred: RefCell::default(),
+            has_light: Cell::new(false),
             has_blocked_producer: Cell::new(false),
             awaited_bytes: Cell::new(0),
             last_commit_ns: Cell::new(0),
@@ -163,6 +170,7 @@ impl<E: Env> Journal<E> {
     /// Queues a log with new appends.
     pub(crate) fn push(&self, log: &Rc<Shared<E>>) {
         self.queue.borrow_mut().push(Rc::downgrade(log));
+        self.has_light.update(|has| has || !log.flow.is_bulk());
         self.has_work.notify();
     }
 
@@ -171,9 +179,24 @@ impl<E: Env> Journal<E> {
         !self.queue.borrow().is_empty()
     }
 
-    /// Moves the queued logs into `logs`.
+    /// Moves the queued logs into `logs`, those of light topics first.
     pub(crate) fn take_queued(&self, logs: &mut Vec<Rc<Shared<E>>>) {
-        logs.extend(self.queue.borrow_mut().drain(..).filter_map(|log| log.upgrade()));
+        self.has_light.set(false);
+        let mut queue = self.queue.borrow_mut();
+        logs.extend(queue.extract_if(.., |log| is_light(log)).filter_map(|log| log.upgrade()));
+        logs.extend(queue.drain(..).filter_map(|log| log.upgrade()));
+    }
+
+    /// Completes when a log of a light topic is queued.
+    pub(crate) async fn until_light_is_queued(&self) {
+        self.has_work.wait_for(|| self.has_light.get().then_some(())).await;
+    }
+
+    /// The sum of `bytes` over the queued logs of bulk topics.
+    pub(crate) fn bulk_bytes(&self, bytes: impl Fn(&Shared<E>) -> u64) -> u64 {
+        let queue = self.queue.borrow();
+        let logs = queue.iter().filter_map(Weak::upgrade).filter(|log| log.flow.is_bulk());
+        logs.map(|log| bytes(&log)).sum()
     }
 
     /// Queues a job until its turn after a commit.

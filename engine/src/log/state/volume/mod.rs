@@ -41,12 +41,12 @@ use crate::{
         sticky::StickyDisk,
     },
     limits::{SPARE_CHECK_INTERVAL, SPARE_FREE_SHARE},
-    log::pacing::journal_demand::JournalDemand,
+    log::pacing::{flows::Flows, journal_demand::JournalDemand},
 };
 use cache::Cache;
 use clock_guard::{ClockGuard, ClockJump};
 use crowded_logs::CrowdedLogs;
-use flush_queue::FlushQueue;
+use flush_queue::{DeviceFlushes, FlushQueue};
 use journal::{Journal, JournalOptions};
 use log_queue::LogQueue;
 use producer_budget::ProducerBudget;
@@ -125,7 +125,9 @@ struct Journals<E: Env> {
 
 /// The logs that wait for one of the volume's tasks.
 struct Queues<E: Env> {
-    flush: [FlushQueue<E>; 2],
+    flush: [FlushQueue<E>; 3],
+    device_flushes: DeviceFlushes,
+    flows: Rc<Flows>,
     periodic_checks: LogQueue<E>,
     reindex: LogQueue<E>,
 }
@@ -167,7 +169,9 @@ impl<E: Env> Volume<E> {
             recovery_sync: RecoverySync::default(),
             limits: Limits::default(),
             queues: Queues {
-                flush: [FlushQueue::new(), FlushQueue::new()],
+                flush: std::array::from_fn(|_| FlushQueue::new()),
+                device_flushes: DeviceFlushes::default(),
+                flows: Rc::default(),
                 periodic_checks: LogQueue::new(),
                 reindex: LogQueue::new(),
             },
@@ -252,6 +256,16 @@ impl<E: Env> Volume<E> {
     /// The logs that wait for the next flush of `group`.
     pub(in crate::log) fn flush_queue(&self, group: FlushGroup) -> &FlushQueue<E> {
         &self.inner.queues.flush[group as usize]
+    }
+
+    /// The flushes of the whole device, for all groups.
+    pub(in crate::log) fn device_flushes(&self) -> &DeviceFlushes {
+        &self.inner.queues.device_flushes
+    }
+
+    /// Which topics are light, and go first in the queues.
+    pub(in crate::log) fn flows(&self) -> &Rc<Flows> {
+        &self.inner.queues.flows
     }
 
     /// The bound on the memory of all tails.
@@ -375,7 +389,7 @@ impl<E: Env> Volume<E> {
     /// Flushes of the whole device completed so far.
     #[must_use]
     pub fn flushes(&self) -> u64 {
-        self.inner.queues.flush.iter().map(FlushQueue::device_flushes).sum()
+        self.device_flushes().count()
     }
 
     /// Adds a log that has been opened.

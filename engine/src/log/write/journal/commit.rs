@@ -13,10 +13,10 @@ use crate::{
         Env,
         buf::{Chain, TailBuf},
         race,
-        scheduler::{IoClass, Request},
+        scheduler::{Grant, IoClass, Request, Shortcut},
     },
     limits::{
-        BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_GATHER_BELOW_BYTES,
+        BACKLOG_BYTES, BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_GATHER_BELOW_BYTES,
         JOURNAL_GATHER_MAX_NS, JOURNAL_GROUP_BYTES, JOURNAL_RECORD_BYTES,
         JOURNAL_SMALL_ENTRY_BYTES, REQUEST_COST_MIN_BYTES, SLOW_COMMIT_NS,
     },
@@ -49,6 +49,15 @@ struct Taken<E: Env> {
     position: u32,
     bytes: Chain,
     end: Offset,
+}
+
+/// The scheduler's terms for one record.
+#[derive(Default)]
+struct Terms {
+    grant: Option<Grant>,
+    _shortcut: Option<Shortcut>,
+    /// The limit on the bytes of bulk topics.
+    bulk_bytes: Option<u64>,
 }
 
 struct Committer<E: Env> {
@@ -197,20 +206,45 @@ impl<E: Env> Committer<E> {
         });
     }
 
+    /// Waits for the scheduler if the next record must. The appends that arrive meanwhile join the
+    /// record.
+    async fn admit(&self) -> Terms {
+        let (scheduler, now_ns) =
+            (self.volume.disk().scheduler(), self.volume.env().monotonic_ns());
+        self.volume.flows().advance(now_ns);
+        if self.kind == JournalKind::Cached || !self.journal().has_queued() {
+            return Terms::default();
+        }
+        let bulk_bytes = self.journal().bulk_bytes(|log| new_bytes(&log.state.borrow(), self.kind));
+        if bulk_bytes < BACKLOG_BYTES {
+            let turn = Request::write(IoClass::Commit, 0);
+            let grant = if self.takes_turns { Some(scheduler.admit(turn).await) } else { None };
+            return Terms { grant, ..Terms::default() };
+        }
+        let most_bytes = (scheduler.window_bytes() / 2).min(JOURNAL_RECORD_BYTES as u64);
+        let request = Request::write(IoClass::BulkJournal, bulk_bytes.min(most_bytes));
+        let grant = race(scheduler.admit(request), self.journal().until_light_is_queued()).await;
+        let (_shortcut, bytes) = grant.is_none().then(|| scheduler.shortcut()).unzip();
+        Terms { grant, _shortcut, bulk_bytes: bytes.or(Some(most_bytes)) }
+    }
+
     /// Writes one record and acknowledges its appends.
     async fn commit(&mut self) -> io::Result<()> {
         let volume = self.volume.clone();
-        let (scheduler, mut grant) = (volume.disk().scheduler(), None);
-        if self.takes_turns && self.journal().has_queued() {
-            // The appends that arrive during this wait join the record.
-            grant = Some(scheduler.admit(Request::write(IoClass::Commit, 0)).await);
-        }
-        self.take_queued();
+        let (scheduler, terms) = (volume.disk().scheduler(), self.admit().await);
+        self.take_queued(terms.bulk_bytes.map_or(usize::MAX, in_memory));
         if self.taken.is_empty() {
             return Ok(());
         }
         let began_ns = self.volume.env().monotonic_ns();
-        scheduler.run(grant, || self.write_record()).await?;
+        if self.kind == JournalKind::Synced {
+            let is_bulk = self.taken[0].log.flow.is_bulk();
+            scheduler.note_commit(
+                if is_bulk { IoClass::BulkJournal } else { IoClass::Commit },
+                began_ns,
+            );
+        }
+        scheduler.run(terms.grant, || self.write_record()).await?;
         let (kind, ended_ns) = (self.kind, self.volume.env().monotonic_ns());
         let mut commit = Commit { began_ns, ended_ns, records: 0, bytes: 0 };
         let mut gathers = self.journal().take_blocked_producer();
@@ -268,9 +302,9 @@ impl<E: Env> Committer<E> {
         file.write_journal(&record, at, is_synced).await
     }
 
-    /// Fills `taken` from the queue. The other logs wait for the next record, or write to their
-    /// segments.
-    fn take_queued(&mut self) {
+    /// Fills `taken` from the queue, with the light topics and about `bulk_bytes` of the others.
+    /// The other logs wait for the next record, or write to their segments.
+    fn take_queued(&mut self, mut bulk_bytes: usize) {
         let (kind, mut queued) = (self.kind, std::mem::take(&mut self.queued));
         self.journal().take_queued(&mut queued);
         let group_bytes = || queued.iter().map(|log| new_bytes(&log.state.borrow(), kind));
@@ -286,7 +320,7 @@ impl<E: Env> Committer<E> {
             let size = entry_bytes(&log.name, in_memory(bytes));
             let is_wanted =
                 size <= record_bytes && bytes < entry_max && !self.journal().is_closing();
-            if is_wanted && size > free_bytes {
+            if is_wanted && (size > free_bytes || bulk_bytes == 0) {
                 self.journal().push(&log);
                 continue;
             }
@@ -296,6 +330,7 @@ impl<E: Env> Committer<E> {
             }
             if is_wanted && self.try_take(&log, bytes) {
                 free_bytes -= size;
+                bulk_bytes = bulk_bytes.saturating_sub(if log.flow.is_bulk() { size } else { 0 });
                 deferred::plan(&log, self.journal());
             } else {
                 bypass(&log, kind);
@@ -344,6 +379,7 @@ fn acknowledge<E: Env>(log: &Rc<Shared<E>>, kind: JournalKind, end: Offset) -> u
         }
         let before = state.offsets.ack_end();
         state.offsets.acknowledge(end);
+        log.flow.note_commit();
         (before, state.offsets)
     };
     flush::schedule(log);

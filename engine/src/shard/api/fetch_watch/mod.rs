@@ -106,6 +106,12 @@ impl<E: Env> FetchWatch<E> {
         self.sizing.set_budget(budget);
     }
 
+    /// Whether its last fetch held its memory for long, because it waited for a disk or a bucket.
+    #[must_use]
+    pub fn has_slow_reads(&self) -> bool {
+        self.sizing.has_slow_reads()
+    }
+
     /// Wants no partition any more. What is known about them stays, for a later `want`.
     pub fn clear(&mut self) {
         self.positions.clear();

@@ -7,8 +7,11 @@ use std::rc::Rc;
 
 use crate::{
     batch::Header,
-    io::Env,
-    limits::{FETCH_READ_TIME_NS, RESPONSE_RESERVATION_MIN_BYTES, SMALL_RESPONSE_BYTES},
+    io::{Env, race},
+    limits::{
+        FETCH_READ_TIME_NS, HUNG_FETCH_READ, RESPONSE_RESERVATION_MIN_BYTES, SLOW_FETCH_READ_NS,
+        SMALL_RESPONSE_BYTES,
+    },
     shard::{
         Shard,
         api::reads::{Fetched, FetchedAll, Room, Visit},
@@ -31,6 +34,7 @@ pub(super) struct Sizing {
     /// them, so they take turns here.
     first_slot: Option<usize>,
     has_lacked_memory: bool,
+    has_slow_reads: bool,
 }
 
 impl Sizing {
@@ -43,6 +47,7 @@ impl Sizing {
             is_caught_up: false,
             first_slot: None,
             has_lacked_memory: false,
+            has_slow_reads: false,
         }
     }
 
@@ -53,6 +58,10 @@ impl Sizing {
     /// Whether the last read has waited for memory in vain. No watch fires for what it has left.
     pub(super) fn has_lacked_memory(&self) -> bool {
         self.has_lacked_memory
+    }
+
+    pub(super) fn has_slow_reads(&self) -> bool {
+        self.has_slow_reads
     }
 
     /// Reads up to `max_bytes`, and returns a result for each of `visits` in their order.
@@ -85,7 +94,10 @@ impl Sizing {
             let room = Room::new(if is_cut { allowed_bytes } else { max_bytes }, began_ns)
                 .strict_if(reservation.is_none())
                 .asking_for(if self.is_caught_up { max_bytes } else { 0 });
-            let mut fetched = shard.read_all(visits, room).await;
+            let from_disk = reservation.as_ref().filter(|_| !self.is_caught_up);
+            let reading =
+                race(shard.read_all(visits, room), write_off_if_hung(from_disk, shard.env()));
+            let mut fetched = reading.await.expect("only the read completes");
             self.note_sizes(&fetched);
             let is_done = match &reservation {
                 Some(reservation) => reservation.admits(self.batch_bytes),
@@ -117,6 +129,7 @@ impl Sizing {
     /// Returns whether the read was late. The next one is then smaller, because a read that runs
     /// out of time wastes its incomplete batches.
     fn note_time(&mut self, time_ns: u64) -> bool {
+        self.has_slow_reads = time_ns >= SLOW_FETCH_READ_NS;
         let is_late = time_ns >= FETCH_READ_TIME_NS;
         if is_late {
             self.timely_bytes = (self.last_bytes / 2).max(RESPONSE_RESERVATION_MIN_BYTES);
@@ -128,14 +141,25 @@ impl Sizing {
     }
 }
 
+/// Keeps the readers of a hung disk from blocking those of other disks. It never completes.
+async fn write_off_if_hung(reservation: Option<&Reservation>, env: &impl Env) {
+    if let Some(reservation) = reservation {
+        env.sleep(HUNG_FETCH_READ).await;
+        reservation.release();
+    }
+    std::future::pending().await
+}
+
 /// Whether the first partition that has readable records has returned none.
 fn is_first_left_out(visits: &[Visit], fetched: &[Fetched]) -> bool {
     let mut before = visits.iter().zip(fetched).take_while(|(_, it)| it.records.is_empty());
     before.any(|(visit, it)| visit.is_left_out(it))
 }
 
-/// The slot of the first partition that was left out after another had returned records.
+/// The slot of the first partition that was left out after another had returned records. If there
+/// is none, the last one has got only what the others left.
 fn next_in_turn(visits: &[Visit], fetched: &[Fetched]) -> Option<usize> {
     let mut after = visits.iter().zip(fetched).skip_while(|(_, it)| it.records.is_empty());
-    after.find(|(visit, it)| visit.is_left_out(it)).map(|(visit, _)| visit.slot)
+    let last = || visits.iter().zip(fetched).rfind(|(_, it)| !it.records.is_empty());
+    after.find(|(visit, it)| visit.is_left_out(it)).or_else(last).map(|(visit, _)| visit.slot)
 }

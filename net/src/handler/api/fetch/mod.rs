@@ -29,6 +29,7 @@ use self::{
 use crate::{
     handler::shared::{
         Broker, Guard, Operation, ResourceType, call::Call, leader_hints::endpoints_of,
+        response_budgets::ReadSpeed,
     },
     session::{ActiveFetch, Reader, Resumed, watch::Watched},
     wire::{
@@ -57,6 +58,9 @@ pub(in crate::handler) async fn fetch(call: Call<'_>) -> Option<Chain> {
     let mut watched = kept.unwrap_or_else(|| {
         Box::new(Watched { watch: call.broker.shard.fetch_watch(), followed: None })
     });
+    if watched.watch.has_slow_reads() {
+        call.peer.read_speed.set(ReadSpeed::Slow);
+    }
     watched.watch.set_budget(call.broker.responses.of(call.peer.read_speed.get()).clone());
     let plan = match &session_use {
         SessionUse::Next(active) => Plan::of_session(&call, &request, active, &mut watched),

@@ -1,14 +1,18 @@
 //! Makes a Produce request wait for the compute pool or for a slow disk. Its connection starts no
 //! other request meanwhile, which slows the producer down.
 
+use std::{any::Any, rc::Rc};
+
 use millrace_engine::{
-    io::{Clock, Spawn},
-    types::TopicPartition,
+    io::{Clock, Spawn, race},
+    shard::until_stored,
+    types::{PartitionIndex, TopicPartition},
 };
 
+use super::{Started, topic::StartedName};
 use crate::{
     handler::shared::{Broker, semaphore::Permit},
-    limits::VALIDATION_BYTES_MIN,
+    limits::{UNAWAITED_REQUEST_MAX, VALIDATION_BYTES_MIN},
     recorder::Bottleneck,
 };
 
@@ -50,4 +54,33 @@ pub(super) async fn wait_for_disk(
     let is_taken = broker.disk_queues.wait(&broker.shard, partition, bytes, is_wanted).await;
     broker.recorder.waited(Bottleneck::Disk, env.monotonic_ns() - since_ns);
     is_taken
+}
+
+impl Started {
+    /// Keeps `guard` until all in-sync replicas have stored the request, whatever its `acks`.
+    pub(crate) fn hold(&self, broker: &Broker, guard: Rc<dyn Any>) {
+        if let Some(partition) = self.largest_unawaited() {
+            let (shard, guard) = (broker.shard.clone(), guard.clone());
+            broker.shard.env().spawn(async move {
+                race(until_stored(&shard, partition), shard.env().sleep(UNAWAITED_REQUEST_MAX))
+                    .await;
+                drop(guard);
+            });
+        }
+        self.join.hold(guard);
+    }
+
+    /// The largest batch whose result comes before it is stored everywhere. It stands for the
+    /// request, which saves a message for each of the others.
+    fn largest_unawaited(&self) -> Option<TopicPartition> {
+        let acks = self.acks.filter(|acks| *acks >= 0)?;
+        let topics = self.topics.iter().flat_map(|it| std::iter::repeat_n(&it.name, it.partitions));
+        let unawaited = topics.zip(&self.partitions).filter_map(|(name, batch)| {
+            let StartedName::Known(topic) = name else { return None };
+            let id = TopicPartition { topic: topic.id, partition: PartitionIndex(batch.index) };
+            let is_early = acks == 0 || topic.partition(id.partition)?.isr.len() > 1;
+            (is_early && batch.refused.is_none()).then_some((batch.bytes, id))
+        });
+        unawaited.max_by_key(|(bytes, _)| *bytes).map(|(_, id)| id)
+    }
 }

@@ -25,7 +25,7 @@ impl FrameMemory {
 
 /// The frame in memory of its own. Its buffers are large, so that a decoder finds a batch in one
 /// piece and need not copy it again. Other tasks run during the copy.
-pub(super) async fn moved_out(env: &RealEnv, frame: Chain) -> Chain {
+pub(crate) async fn moved_out(env: &RealEnv, frame: Chain) -> Chain {
     if FrameMemory::of(&frame) == FrameMemory::Own {
         return frame;
     }

@@ -3,7 +3,7 @@
 //! It needs ClusterAction. Like replication, it is not charged to client quotas. As with Produce,
 //! the frame is released after the append, and later requests start before the commit.
 
-use std::pin::Pin;
+use std::{any::Any, pin::Pin, rc::Rc};
 
 use millrace_engine::{
     acl::Resource,
@@ -37,6 +37,7 @@ pub(crate) struct Started {
     deadline_ns: u64,
     entries: Vec<Result<Entry, AppendResult>>,
     held_bytes: usize,
+    guard: Option<Rc<dyn Any>>,
 }
 
 /// The batches of one partition on their way to the commit.
@@ -79,7 +80,8 @@ pub(crate) async fn start(
         verdicts.extend(backpressure::validate(broker, frame_bytes, check).await);
     }
     let held_bytes = count * ENTRY_BYTES;
-    let mut started = Started { correlation_id, deadline_ns: 0, entries: Vec::new(), held_bytes };
+    let mut started =
+        Started { correlation_id, deadline_ns: 0, entries: Vec::new(), held_bytes, guard: None };
     let mut time_slice = TimeSlice::new(env);
     for (index, verdict) in verdicts.into_iter().enumerate() {
         let mut found = verdict.and_then(|()| find_partition(broker, &request.partitions[index]));
@@ -241,6 +243,11 @@ impl Started {
     /// The approximate memory that it takes until it is answered.
     pub(crate) fn held_bytes(&self) -> usize {
         self.held_bytes
+    }
+
+    /// Keeps `guard` until the response is due.
+    pub(crate) fn hold(&mut self, guard: Rc<dyn Any>) {
+        self.guard.replace(guard);
     }
 
     /// Waits for the commits until the request's timeout, and encodes the response.

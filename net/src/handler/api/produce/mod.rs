@@ -27,9 +27,10 @@ use millrace_engine::{
 };
 use smallvec::SmallVec;
 
+pub(crate) use self::frame_memory::moved_out;
 use self::{
     check::{Checked, Checker, Step},
-    frame_memory::{FrameMemory, moved_out},
+    frame_memory::FrameMemory,
     refused::{Named, Refused},
     time_slice::TimeSlice,
     topic::{StartedName, StartedTopic, explain_mirrors, find_topic, hide_gaps},

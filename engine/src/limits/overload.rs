@@ -1,0 +1,41 @@
+//! The bounds that keep queues short under a bulk load. See `docs/design/overload.md`.
+
+/// The time that the bytes of a window of 1 MiB may take until they are stored, in ns. A window of
+/// four times the size gets half of the time.
+pub(crate) const DELAY_TARGET_NS: u64 = 1_500_000_000;
+
+/// A topic that appends this much between two of its commits has a backlog. A journal record of
+/// this size waits for the scheduler.
+pub(crate) const BACKLOG_BYTES: u64 = 128 << 10;
+
+/// For how long a volume tells bulk topics from light ones after such a backlog, in ns. This is
+/// also the half-life of a topic's recent bytes.
+pub(crate) const BACKLOG_MEMORY_NS: u64 = 1_000_000_000;
+
+/// A topic with no more recent bytes than this is light.
+pub(crate) const LIGHT_TOPIC_BYTES: u64 = 512 << 10;
+
+/// A topic is also light if the busiest one has appended over this many times as much.
+pub(crate) const LIGHT_TOPIC_RATIO: u64 = 8;
+
+/// For how long a device or a link keeps its queue short after a light commit, in ns. Consumers
+/// commit their offsets every 5 s by default.
+pub(crate) const PROTECTION_NS: u64 = 6_000_000_000;
+
+/// Until commits have gone on for this long, a device protects them only for this long, because a
+/// bulk load also begins with light commits.
+pub(crate) const BRIEF_PROTECTION_NS: u64 = 1_000_000_000;
+
+/// The part of a link's window that bulk topics and backlogs leave unused in that time.
+pub(crate) const LINK_RESERVE_BYTES: usize = 3 << 20;
+
+/// They get a turn despite that reserve after waiting for this long, in ms.
+pub(crate) const LINK_STARVED_MS: u64 = 300;
+
+/// Bytes with `acks=1` or `acks=0` do not wait for a follower that has stored nothing of their
+/// partition for this long, in ms.
+pub(crate) const IDLE_FOLLOWER_MS: u64 = 1_000;
+
+/// What a link has sent of backlogs and the follower has not stored takes at most one part in this
+/// many of a shard's buffers, or half of the link's window.
+pub(crate) const UNSTORED_BACKLOG_SHARE: usize = 16;
