@@ -70,8 +70,8 @@ struct Arguments {
     /// Scale the data, the segments and the time of the overload down to this percentage
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(2..=100))]
     percent: u64,
-    /// How long the producers of each backlog run send, before --percent
-    #[arg(long, default_value_t = 180, value_parser = clap::value_parser!(u16).range(1..))]
+    /// How long the producers of each backlog run send, before --percent; 0 skips those runs
+    #[arg(long, default_value_t = 180)]
     seconds: u16,
     /// The broker to check [default: MILLRACE_BIN, or this build]
     #[arg(long, value_parser = |path: &str| std::fs::canonicalize(path))]
@@ -95,6 +95,10 @@ fn main() -> ExitCode {
                 println!("{run:?} {:2}:{:02} {line}", seconds / 60, seconds % 60);
             }
         };
+        if run.is_backlog() && arguments.seconds == 0 {
+            say("NOT RUN: --seconds is 0");
+            continue;
+        }
         match check(*run, &arguments, &say) {
             Ok(()) => say("passed"),
             Err(error) => {
