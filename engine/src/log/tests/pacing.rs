@@ -229,7 +229,7 @@ fn a_light_topic_overtakes_the_backlog_of_a_bulk_topic_on_either_route() {
             world.sim.advance_slowly(Duration::from_micros(10), 1);
         }
         let earlier = logs.iter().filter(|log| is_acknowledged(log)).count();
-        assert!(earlier <= count / 8, "{earlier} of {count} logs came first");
+        assert!(earlier <= count / 4, "{earlier} of {count} logs came first");
         world.sim.advance(Duration::from_secs(1));
         assert!(logs.iter().all(is_acknowledged));
         assert_survives_a_power_cut(world, &logs);

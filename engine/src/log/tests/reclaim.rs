@@ -220,7 +220,8 @@ fn a_deletion_does_not_wait_for_the_steps_of_its_log() {
 fn a_file_that_is_cut_under_a_reader_of_a_deleted_log_is_no_damage() {
     let world = World::fresh();
     let log = large_log(&world, 0);
-    let Read::Cold(cold) = log.read(Offset(0), 7 * MIB, end(&log)) else { panic!("evicted") };
+    // The first batch outlasts the cut, and a read returns the whole batches that it has.
+    let Read::Cold(cold) = log.read(Offset(1), 7 * MIB, end(&log)) else { panic!("evicted") };
     let (reader, env) = (log.clone(), world.sim.env());
     let read = world.sim.block_on(async move {
         // The reader opens the file, and then waits for the disk until the log is deleted.

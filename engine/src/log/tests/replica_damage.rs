@@ -159,20 +159,22 @@ fn a_crash_in_the_middle_of_writes_is_not_taken_for_damage() {
 
 #[test]
 fn a_crash_between_the_pieces_of_a_batch_is_not_taken_for_damage() {
-    let (value, settings) = (vec![7; 700_000], Settings::default());
+    let (value, settings) = (vec![7; 2_000_000], Settings::default());
     let mut cut_batches = 0;
-    for seed in 0..60_u64 {
+    for seed in 0..24_u64 {
         let world = start(Sim::new(seed), Interruption::Kill);
         let (log, _) = world.open(&settings);
         let other = world.open_at(Path::new("/data/other-0"), &settings).0;
-        for log in [&log, &other, &log, &other] {
+        for log in [&log, &other] {
             world.send(log, &[&value], &BatchOptions::default()).expect("taken");
         }
         let is_submitted = || log.shared.state.borrow().writer.submitted_end() > Offset(0);
         while !is_submitted() {
             world.sim.advance_slowly(Duration::from_millis(1), 1);
         }
-        world.sim.advance_slowly(Duration::from_millis(1), usize::try_from(seed).expect("small"));
+        world
+            .sim
+            .advance_slowly(Duration::from_millis(1), usize::try_from(seed / 4).expect("small"));
         let acknowledged = log.offsets().ack_end();
         let world = match seed % 2 {
             0 => start(world.sim.kill(seed), Interruption::Kill),

@@ -3,7 +3,7 @@
 //! If the budget is spent, a fetch can still return a small response at once. It waits for memory
 //! only if its next batch is larger, or if its last response was.
 
-use std::rc::Rc;
+use std::{pin::pin, rc::Rc};
 
 use crate::{
     batch::Header,
@@ -95,9 +95,11 @@ impl Sizing {
                 .strict_if(reservation.is_none())
                 .asking_for(if self.is_caught_up { max_bytes } else { 0 });
             let from_disk = reservation.as_ref().filter(|_| !self.is_caught_up);
-            let reading =
-                race(shard.read_all(visits, room), write_off_if_hung(from_disk, shard.env()));
-            let mut fetched = reading.await.expect("only the read completes");
+            let mut fetched = {
+                let reading = pin!(shard.read_all(visits, room));
+                let watchdog = pin!(write_off_if_hung(from_disk, shard.env()));
+                race(reading, watchdog).await.expect("only the read completes")
+            };
             self.note_sizes(&fetched);
             let is_done = match &reservation {
                 Some(reservation) => reservation.admits(self.batch_bytes),
@@ -144,7 +146,7 @@ impl Sizing {
 /// Keeps the readers of a hung disk from blocking those of other disks. It never completes.
 async fn write_off_if_hung(reservation: Option<&Reservation>, env: &impl Env) {
     if let Some(reservation) = reservation {
-        env.sleep(HUNG_FETCH_READ).await;
+        Box::pin(env.sleep(HUNG_FETCH_READ)).await;
         reservation.release();
     }
     std::future::pending().await
