@@ -6,7 +6,7 @@
 //! after 10 s without an append, for a checkpoint of the synced journal, before a recovery point,
 //! when retention or compaction needs the active segment rolled, and when it is closed.
 //!
-//! One task per volume flushes all logs that have requested it, with at most one flush in flight. A
+//! One task per group flushes all logs that have requested it, with at most one flush in flight. A
 //! flush covers only writes that had completed before it was submitted. One device flush serves the
 //! whole group. Each file gets its own fsync, all of them concurrently, if the device flush does
 //! not cover all files, or if a log wrote into space that was reserved but not zero-filled.

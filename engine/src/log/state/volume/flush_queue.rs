@@ -28,13 +28,13 @@ pub(crate) struct FlushQueue<E: Env> {
     logs: RefCell<Vec<Weak<Shared<E>>>>,
     phase: Cell<Phase>,
     has_work: Event,
-    /// A flush waits for the bulk writes or is in flight, so no other bulk write may start.
+    /// A flush waits for the writes that have a turn, or is in flight. No other write gets one.
     holds_writes: Cell<bool>,
     bulk_writes: Cell<usize>,
     turn_changed: Event,
 }
 
-/// A bulk write in flight. The next flush starts after it is dropped.
+/// A write that has its turn. The next flush starts after it is dropped.
 pub(crate) struct WriteTurn<'a, E: Env>(&'a FlushQueue<E>);
 
 impl<E: Env> Drop for WriteTurn<'_, E> {
@@ -46,7 +46,7 @@ impl<E: Env> Drop for WriteTurn<'_, E> {
     }
 }
 
-/// A flush in flight. The bulk writes that have gathered start after it is dropped.
+/// A flush in flight. The writes that have gathered start after it is dropped.
 pub(crate) struct FlushTurn<'a, E: Env>(&'a FlushQueue<E>);
 
 impl<E: Env> Drop for FlushTurn<'_, E> {
@@ -79,14 +79,14 @@ impl<E: Env> FlushQueue<E> {
         before == Phase::NotSpawned
     }
 
-    /// Waits until a bulk write may start.
+    /// Waits for the turn of a write.
     pub(crate) async fn write_turn(&self) -> WriteTurn<'_, E> {
         self.turn_changed.wait_for(|| (!self.holds_writes.get()).then_some(())).await;
         self.bulk_writes.update(|count| count + 1);
         WriteTurn(self)
     }
 
-    /// Waits for the bulk writes in flight, so that one flush covers them all.
+    /// Waits for the writes that have a turn, so that one flush covers them all.
     pub(crate) async fn flush_turn(&self) -> FlushTurn<'_, E> {
         self.holds_writes.set(true);
         self.turn_changed.wait_for(|| (self.bulk_writes.get() == 0).then_some(())).await;
