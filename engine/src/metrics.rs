@@ -46,6 +46,12 @@ impl DiskMetrics {
         self.health.is_failed()
     }
 
+    /// Whether its commits take many times as long as those of other nodes.
+    #[must_use]
+    pub fn is_slow(&self) -> bool {
+        self.health.is_slow()
+    }
+
     /// The durations of this shard's fsyncs.
     #[must_use]
     pub fn flush_durations(&self) -> &Histogram {

@@ -4,6 +4,7 @@
 //! Knows nothing: no I/O, no protocol, no other module.
 
 mod election;
+mod impairment;
 #[doc(hidden)]
 pub mod lean;
 mod limit_use;
@@ -16,6 +17,7 @@ mod tier;
 
 use std::fmt;
 
+pub(crate) use self::impairment::Impairment;
 pub(crate) use self::limit_use::Limit;
 pub use self::limit_use::LimitUse;
 pub use self::log_fault::LogFault;

@@ -7,6 +7,7 @@
 use std::{rc::Rc, sync::Arc, time::Duration};
 
 use super::{
+    drains::drain_leaders,
     elections::Elections,
     founder::voters_needed,
     levels,
@@ -144,6 +145,7 @@ impl Controller {
                 false
             }
             Some(Ok(planned)) => {
+                drain_leaders(&self.node, &self.metadata.image(), &planned.image()).await;
                 let deposed =
                     self.node.runtime().wait_for(|| (!self.quorum.is_leader()).then_some(()));
                 crate::io::race(self.quorum.write(change), deposed).await;
@@ -257,6 +259,9 @@ fn consider_partition(decisions: &mut Decisions<'_>, node: NodeId, request: &Par
         }
         PartitionAction::Disqualify { leader_epoch, is_empty } => {
             decisions.disqualify(id, node, LeaderEpoch(leader_epoch), is_empty);
+        }
+        PartitionAction::HandOver { partition_epoch, successor } => {
+            decisions.hand_over(id, node, partition_epoch, NodeId(successor));
         }
         PartitionAction::Suspect { leader_epoch } => {
             decisions.suspect(id, node, LeaderEpoch(leader_epoch));

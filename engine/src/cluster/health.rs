@@ -11,9 +11,9 @@
 //! All times are listening time, so a pause of the whole process is no stall.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     fmt,
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -83,6 +83,8 @@ pub(super) struct Health {
     sick_at: Option<Duration>,
     /// Whether it has withdrawn, or a disk has hung, since it became sick.
     has_hung: bool,
+    /// The log directories that have stood still since it became sick.
+    hung_disks: BTreeSet<PathBuf>,
     is_withdrawn: bool,
     /// The metadata version at which its last withdrawal ended.
     returned_in: u64,
@@ -98,6 +100,14 @@ impl Health {
 
     pub(super) fn watch(&mut self, shard: Vitals) {
         self.shards.push(shard);
+    }
+
+    pub(super) fn shards(&self) -> &[Vitals] {
+        &self.shards
+    }
+
+    pub(super) fn is_hung(&self, directory: &Path) -> bool {
+        self.hung_disks.contains(directory)
     }
 
     pub(super) fn set_expiry_floor(&self, floor: ExpiryFloor) {
@@ -149,6 +159,7 @@ impl Health {
         let common = if is_absolute { Duration::ZERO } else { seen.common_stall };
         let tolerance = self.limit.max(common.saturating_mul(STALL_RATIO));
         self.judge(seen, tolerance);
+        self.note_hung_disks(seen, tolerance);
         self.withdraw_or_return(seen, tolerance);
         let leads_from = if self.is_withdrawn { u64::MAX } else { self.returned_in };
         // A leader that is as slow as most nodes gains nothing by dropping a slow follower.
@@ -220,6 +231,19 @@ impl Health {
                 }
             }
             (Some(_), _) => {}
+        }
+    }
+
+    fn note_hung_disks(&mut self, seen: Observation, tolerance: Duration) {
+        if self.sick_at.is_none() {
+            return self.hung_disks.clear();
+        }
+        for (part, (_, since)) in &self.waiting {
+            if let Part::Disk(_, path) = part
+                && seen.now - *since > tolerance
+            {
+                self.hung_disks.insert(path.clone());
+            }
         }
     }
 

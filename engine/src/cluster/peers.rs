@@ -36,8 +36,9 @@ use crate::{
     meta::controller::Liveness,
     peer::{
         control::{
-            ControllerRequest, HealthReport, Heartbeat, MemberId, ORIGIN_LEVEL, Objection,
-            RaftRequest, RaftResponse, Request, RequestBody, Response, ResponseBody, Tenths,
+            ControllerRequest, DRAIN_LEVEL, HealthReport, Heartbeat, Leadership, MemberId,
+            ORIGIN_LEVEL, Objection, RaftRequest, RaftResponse, Request, RequestBody, Response,
+            ResponseBody, Tenths,
         },
         frame::{FrameError, FrameReader},
     },
@@ -73,7 +74,7 @@ struct Peer {
     contact: RefCell<Contact>,
     link: RefCell<Option<Rc<dyn Link>>>,
     outbox: Outbox,
-    /// The Raft requests that wait, each with its response once that has come.
+    /// The requests that wait, each with its Raft response once that has come.
     calls: RefCell<BTreeMap<u64, Option<Option<RaftResponse>>>>,
     is_dropped: Cell<bool>,
     trust: Cell<Trust>,
@@ -376,10 +377,23 @@ impl Peers {
         let is_usable = || peer.contact.borrow().is_usable.then_some(());
         self.runtime.within(HEARTBEAT_INTERVAL, peer.changed.wait_for(is_usable)).await?;
         peer.contact.borrow().heartbeat.as_ref().filter(|it| it.node == to.node)?;
-        let call = Call(&peer, self.last_call.get() + 1);
+        self.exchange(&peer, RequestBody::Raft(to, request)).await
+    }
+
+    /// Completes when the node at `address` has drained these leader epochs, if it can.
+    pub(super) async fn drain(self: &Rc<Self>, address: &str, epochs: Vec<Leadership>) {
+        let peer = self.peer(address);
+        let level = peer.contact.borrow().heartbeat.as_ref().map_or(0, |it| it.max_level);
+        if level >= DRAIN_LEVEL && peer.contact.borrow().is_usable {
+            self.exchange(&peer, RequestBody::Drain(epochs)).await;
+        }
+    }
+
+    async fn exchange(&self, peer: &Peer, body: RequestBody) -> Option<RaftResponse> {
+        let call = Call(peer, self.last_call.get() + 1);
         self.last_call.set(call.1);
         peer.calls.borrow_mut().insert(call.1, None);
-        peer.outbox.push(&Request { id: call.1, body: RequestBody::Raft(to, request) });
+        peer.outbox.push(&Request { id: call.1, body });
         // The requests of a link that breaks are removed.
         let response = || peer.calls.borrow().get(&call.1).copied().unwrap_or(Some(None));
         peer.changed.wait_for(response).await
@@ -515,6 +529,7 @@ impl Peers {
             ResponseBody::Raft(body) => {
                 peer.calls.borrow_mut().entry(response.id).and_modify(|it| *it = Some(body));
             }
+            ResponseBody::Drained => drop(peer.calls.borrow_mut().remove(&response.id)),
             ResponseBody::Metadata(version, records) => {
                 self.offered.set(peer.contact.borrow().is_usable.then_some((version, records)));
                 self.runtime.notify();

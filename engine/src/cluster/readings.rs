@@ -9,7 +9,7 @@ use std::{
     rc::Rc,
 };
 
-use super::runtime::Runtime;
+use super::{disk_loads::DiskLoads, runtime::Runtime};
 use crate::{
     config::{Expiry, ExpiryDefaults},
     io::buf::{Chain, Slice},
@@ -68,11 +68,18 @@ pub(super) struct Readings {
     own: Cell<Reading>,
     /// By node ID, each with the monotonic time of its request.
     heard: RefCell<BTreeMap<i32, (i64, Reading)>>,
+    disk_loads: DiskLoads,
 }
 
 impl Readings {
     pub(super) fn new(runtime: Rc<Runtime>) -> Self {
-        Self { runtime, own: Cell::default(), heard: RefCell::default() }
+        let (own, heard, disk_loads) = Default::default();
+        Self { runtime, own, heard, disk_loads }
+    }
+
+    /// What follows the readings in the payload.
+    pub(super) fn disk_loads(&self) -> &DiskLoads {
+        &self.disk_loads
     }
 
     fn now_ms(&self) -> i64 {
@@ -90,7 +97,12 @@ impl Readings {
 
     /// The payload of a response to a heartbeat.
     pub(super) fn payload(&self) -> Chain {
-        Reading { clock: Some(self.own_clock()), ..self.own.get() }.encode(self.now_ms())
+        let own = Reading { clock: Some(self.own_clock()), ..self.own.get() };
+        let (mut payload, loads) = (own.encode(self.now_ms()), self.disk_loads.payload());
+        if !loads.is_empty() {
+            payload.push(Slice::copy_of(&loads));
+        }
+        payload
     }
 
     /// The ID of a heartbeat is its time, so that a delayed response does not pass for a slow
@@ -103,6 +115,10 @@ impl Readings {
     pub(super) fn note(&self, node: i32, id: u64, payload: &Chain) {
         let reading = Reading::decode(payload, self.now_ms());
         self.heard.borrow_mut().insert(node, (id.cast_signed(), reading));
+        if payload.len() > NUMBERS * 8 {
+            let loads = payload.sub(NUMBERS * 8..payload.len()).to_vec();
+            self.disk_loads.note(node, &loads, self.runtime.now());
+        }
     }
 
     /// The last reading of a node, which may be down by now.

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use super::{outbox::Outbox, shared::Shared, verdicts::Waits};
+use super::{drains::drain_shards, outbox::Outbox, shared::Shared, verdicts::Waits};
 use crate::{
     io::{
         buf::{Chain, Slice},
@@ -20,8 +20,9 @@ use crate::{
     meta::{MetaRecord, replicated::decode_records},
     peer::{
         control::{
-            ControllerRequest, HEALTH_REPORT_LEVEL, HealthReport, Heartbeat, ORIGIN_LEVEL,
-            POSITION_LEVEL, RaftRequest, Request, RequestBody, Response, ResponseBody,
+            ControllerRequest, HEALTH_REPORT_LEVEL, HealthReport, Heartbeat, Leadership,
+            ORIGIN_LEVEL, POSITION_LEVEL, RaftRequest, Request, RequestBody, Response,
+            ResponseBody,
         },
         frame::{FrameError, FrameReader},
     },
@@ -38,7 +39,7 @@ struct Connection {
     cluster_id: RefCell<Option<String>>,
     /// The highest protocol level that the other node supports.
     level: Cell<u16>,
-    /// The Raft requests in progress.
+    /// The Raft requests and drains in progress.
     requests: Cell<usize>,
     /// What the other node knows of this one's health.
     reported: Cell<HealthReport>,
@@ -87,7 +88,7 @@ fn sender(request: &RequestBody) -> Option<i32> {
     match request {
         RequestBody::Heartbeat(heartbeat) => Some(heartbeat.node),
         RequestBody::Position(report) => Some(report.sender.node),
-        RequestBody::Metadata => None,
+        RequestBody::Metadata | RequestBody::Drain(_) => None,
         RequestBody::Raft(
             _,
             Raft::Append { vote, .. }
@@ -156,6 +157,18 @@ fn report_changes(node: &Shared, connection: &Connection, id: u64) {
     }
 }
 
+fn answer_drain(node: &Rc<Shared>, connection: &Rc<Connection>, id: u64, epochs: Vec<Leadership>) {
+    if connection.requests.get() < PEER_REQUESTS_MAX {
+        let (shared, connection) = (node.clone(), connection.clone());
+        connection.requests.update(|count| count + 1);
+        node.runtime().spawn(async move {
+            drain_shards(&shared, epochs).await;
+            connection.requests.update(|count| count - 1);
+            connection.outbox.push(&Response { id, body: ResponseBody::Drained });
+        });
+    }
+}
+
 fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: Request) {
     match body {
         RequestBody::Heartbeat(theirs) => answer_heartbeat(node, connection, id, theirs),
@@ -174,7 +187,10 @@ fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: 
             }
             node.enqueue(connection.node.get(), request);
         }
-        RequestBody::Controller(_) => {}
+        RequestBody::Drain(epochs) if connection.is_trusted(node) => {
+            answer_drain(node, connection, id, epochs);
+        }
+        RequestBody::Controller(_) | RequestBody::Drain(_) => {}
         RequestBody::Metadata => {
             // An election on slow disks takes long, and any node's metadata is committed.
             let responds = node.quorum().is_some_and(|it| it.is_leader())

@@ -7,14 +7,16 @@ use std::{path::PathBuf, rc::Rc, time::Duration};
 
 use super::{
     health::Observation,
+    impairments::Impairments,
     quorum::{Member, Quorum, QuorumView},
     shared::Shared,
+    slow_disks::Thresholds,
 };
 use crate::{
     io::Disk,
     limits::{
         COMMAND_TIMEOUT, CONTROLLER_RETRY, CUT_OFF_REDIRECT, HANDOVER_RETRY,
-        METADATA_COPY_BYTES_PER_MS, RECENTLY_HEARD, SPACE_CHECK_INTERVAL,
+        METADATA_COPY_BYTES_PER_MS, RECENTLY_HEARD, SPACE_CHECK_INTERVAL, STALL_MIN,
     },
     peer::control::HealthReport,
     planted::{AnyBug, is_planted},
@@ -22,6 +24,7 @@ use crate::{
 
 pub(super) struct Watchdog {
     node: Rc<Shared>,
+    impairments: Impairments,
     may_hand_over_at: Duration,
     may_ask_at: Duration,
     /// A metadata version, and whether it has a partition that needs this node.
@@ -35,7 +38,12 @@ pub(super) struct Watchdog {
 impl Watchdog {
     pub(super) fn new(node: Rc<Shared>) -> Self {
         let (may_hand_over_at, may_ask_at, needed, is_cut_off, redirected_at) = Default::default();
-        Self { node, may_hand_over_at, may_ask_at, needed, is_cut_off, redirected_at }
+        let cluster = &node.options().config.cluster;
+        let impairments = Impairments::new(Thresholds {
+            commit: Duration::from_millis(cluster.slow_commit_ms),
+            lasting: Duration::from_millis(cluster.blocking_max_ms).max(STALL_MIN),
+        });
+        Self { node, impairments, may_hand_over_at, may_ask_at, needed, is_cut_off, redirected_at }
     }
 
     /// Judges a node that has joined its cluster.
@@ -71,6 +79,16 @@ impl Watchdog {
         if report.is_sick || report.is_full {
             self.hand_over(quorum, view, report);
         }
+        self.check_disks();
+    }
+
+    fn check_disks(&mut self) {
+        let (node, runtime) = (&self.node, self.node.runtime());
+        let (own, loads) = (node.options().member.node.0, node.peers().readings().disk_loads());
+        let (now, health) = ((runtime.now(), runtime.monotonic_ns()), node.health());
+        let peers = loads.of_others(own, now.0);
+        let load = self.impairments.check(now, health.shards(), &peers, |it| health.is_hung(it));
+        loads.publish(load.map(|it| (own, it)), node.options().config.cluster.is_controller);
     }
 
     /// The value that most brokers or most voters reach. Only nodes with the controller role hear

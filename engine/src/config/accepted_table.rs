@@ -118,8 +118,6 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("log.flush.start.offset.checkpoint.interval.ms",
         Rule::Integer(Int, 0, INT_MAX), Some("60000"), LOG),
     row("log.preallocate", Rule::Boolean, Some("false"), LOG),
-    row("log.roll.jitter.hours", Rule::Integer(Int, 0, INT_MAX), Some("0"), LOG),
-    row("log.roll.jitter.ms", Rule::Integer(Long, MIN, MAX), None, LOG),
     row("metadata.log.dir", Rule::Text, None, QUORUM),
     row("metadata.log.max.record.bytes.between.snapshots",
         Rule::Integer(Long, 1, MAX), Some("20971520"), QUORUM),

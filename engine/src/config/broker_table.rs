@@ -300,6 +300,11 @@ const KAFKA: &[Definition] = &[
          and `log.retention.hours`. A negative value keeps records forever."),
     row("log.roll.hours", Rule::Integer(Int, 1, INT_MAX), Some("168"),
         "The default for the topic setting `segment.ms`, in hours."),
+    row("log.roll.jitter.hours", Rule::Integer(Int, 0, INT_MAX), Some("0"),
+        "The default for the topic setting `segment.jitter.ms`, in hours."),
+    row("log.roll.jitter.ms", Rule::Integer(Long, i64::MIN, MAX), None,
+        "The default for the topic setting `segment.jitter.ms`. It overrides \
+         `log.roll.jitter.hours`."),
     row("log.roll.ms", Rule::Integer(Long, 1, MAX), None,
         "The default for the topic setting `segment.ms`. It overrides `log.roll.hours`."),
     row("log.segment.bytes", Rule::Integer(Int, SEGMENT_BYTES_MIN, INT_MAX), Some("1073741824"),

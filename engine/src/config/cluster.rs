@@ -58,6 +58,8 @@ pub struct ClusterConfig {
     pub(crate) quorum_election_ms: u64,
     /// `controller.quorum.fetch.timeout.ms`.
     pub(crate) quorum_fetch_ms: u64,
+    /// `millrace.disk.slow.min.ms`.
+    pub(crate) slow_commit_ms: u64,
     /// `controller.quorum.request.timeout.ms`.
     pub(crate) quorum_request_ms: u64,
     /// The silence after which a replication link is closed, from `replica.socket.timeout.ms`.
@@ -96,6 +98,7 @@ pub(super) fn read(reader: &Reader<'_>) -> ClusterConfig {
         nodes: NodeStates::read(reader),
         quorum_election_ms: reader.number("controller.quorum.election.timeout.ms"),
         quorum_fetch_ms: reader.number("controller.quorum.fetch.timeout.ms"),
+        slow_commit_ms: reader.number("millrace.disk.slow.min.ms"),
         quorum_request_ms: reader.number("controller.quorum.request.timeout.ms"),
         link_timeout_ms: match reader.integer("replica.socket.timeout.ms") {
             ..=KAFKA_SOCKET_TIMEOUT_MS => PEER_IDLE_MS,

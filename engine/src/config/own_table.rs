@@ -75,6 +75,11 @@ pub(super) const OWN: &[Definition] = &[
     row("millrace.decommissioned.brokers", Rule::NodeIds, Some(""),
         "The brokers that get no new partitions, and are unregistered once they are empty and \
          have stopped. `millrace cluster decommission` sets it. It cannot be set in a file."),
+    row("millrace.disk.slow.min.ms", Rule::Integer(Long, 1, MAX), Some("10"),
+        "A disk whose commits take at least this long, and eight times as long as those of most \
+         other nodes, is slow once that has lasted for `millrace.replica.blocking.max.ms`. Its \
+         replicas then leave the ISRs that can do without them. Raise it on a node whose disks \
+         are meant to be slower than those of the others."),
     row("millrace.drained.brokers", Rule::NodeIds, Some(""),
         "The brokers that lead only partitions without another in-sync replica. `millrace \
          cluster drain` sets it. It cannot be set in a file."),
@@ -103,7 +108,8 @@ pub(super) const OWN: &[Definition] = &[
     row("millrace.journal.bytes", Rule::Integer(Long, 0, 1 << 30), Some("33554432"),
         "The size of a journal, which collects the small writes of all partitions of one shard in \
          one data directory. A busy shard creates one for topics with `flush.messages=1`, and one \
-         for the others. A value below 65536 turns journals off."),
+         for the others. Unless this is set, the first one grows with the number of its \
+         partitions, up to 256 MiB. A value below 65536 turns journals off."),
     row("millrace.journal.min.appends.per.second", Rule::Integer(Long, 1, MAX), Some("500"),
         "A shard creates a journal after so many batches were appended within one second, and \
          keeps it until the broker stops. If the shards without a journal reach that number only \

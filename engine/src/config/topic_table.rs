@@ -348,7 +348,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         Rule::Integer(Long, 0, MAX),
         "0",
         &[same("log.roll.jitter.ms"), times("log.roll.jitter.hours", HOURS)],
-        NO,
+        YES,
         "The maximum random time subtracted from `segment.ms`, so that segments do not all roll \
          at once.",
     ),

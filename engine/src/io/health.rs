@@ -10,12 +10,15 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU8, AtomicU64, Ordering},
     },
 };
 
 use super::scheduler::Device;
-use crate::error::{Error, FlushFailed, Result};
+use crate::{
+    error::{Error, FlushFailed, Result},
+    types::Impairment,
+};
 
 /// Whether a file system has failed, and why; clones share the answer.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +29,8 @@ pub struct DiskHealth {
     /// The bytes that the logs of all shards are about to allocate.
     claimed_bytes: Arc<AtomicU64>,
     device: Arc<Device>,
+    /// What the control thread thinks of this one directory: 0, or 1 plus its [`Impairment`].
+    impairment: Arc<AtomicU8>,
 }
 
 /// Disk space that a log is about to allocate. Drop it once the file system has counted it.
@@ -57,7 +62,8 @@ impl DiskHealth {
             let found = found.map_err(|e| Error::from_io(&path.display().to_string(), &e))?;
             let same = known.iter().find(|(device, _)| *device == found.dev());
             let health = same.map(|(_, health)| health.clone()).unwrap_or_default();
-            known.push((found.dev(), Self { loss: Arc::default(), ..health }));
+            let (loss, impairment) = Default::default();
+            known.push((found.dev(), Self { loss, impairment, ..health }));
         }
         Ok(known.into_iter().map(|(_, health)| health).collect())
     }
@@ -102,6 +108,22 @@ impl DiskHealth {
     #[must_use]
     pub fn is_failed(&self) -> bool {
         self.reason().is_some()
+    }
+
+    pub(crate) fn set_impairment(&self, impairment: Option<Impairment>) {
+        self.impairment.store(impairment.map_or(0, |it| 1 + it as u8), Ordering::Relaxed);
+    }
+
+    /// Whether the directory is slow or hangs. Only a cluster member judges that.
+    pub(crate) fn impairment(&self) -> Option<Impairment> {
+        let code = self.impairment.load(Ordering::Relaxed);
+        [Impairment::Slow, Impairment::Stalled].into_iter().find(|it| 1 + *it as u8 == code)
+    }
+
+    /// Whether the directory's commits take many times as long as those of other nodes.
+    #[must_use]
+    pub fn is_slow(&self) -> bool {
+        self.impairment() == Some(Impairment::Slow)
     }
 
     /// The scheduler of the file system's device.

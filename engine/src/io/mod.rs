@@ -166,6 +166,13 @@ pub trait Disk: Clone + 'static {
     /// An open file.
     type File: DiskFile;
 
+    /// The same disk, for the calls that a commit may wait for. They do not queue behind the calls
+    /// of other handles.
+    #[must_use]
+    fn for_commits(&self) -> Self {
+        self.clone()
+    }
+
     /// Whether one flush covers all files, as the start-up probe found.
     fn flush_scope(&self) -> FlushScope;
 
@@ -239,6 +246,19 @@ pub trait Disk: Clone + 'static {
     /// Replaces a small file so that after a crash either the old or the new bytes are there:
     /// temporary file, sync, rename, directory sync. Durable when it completes.
     fn write_file(&self, path: &Path, bytes: &[u8]) -> impl Future<Output = io::Result<()>>;
+    /// As [`Disk::write_file`], for these names in `dir`. They become durable in any order.
+    fn write_files(
+        &self,
+        dir: &Path,
+        files: Vec<(String, Vec<u8>)>,
+    ) -> impl Future<Output = io::Result<()>> {
+        async move {
+            for (name, bytes) in files {
+                self.write_file(&dir.join(name), &bytes).await?;
+            }
+            Ok(())
+        }
+    }
     /// As [`Disk::write_file`], for secrets: if the disk has file modes, only its owner reads it.
     fn write_private_file(
         &self,

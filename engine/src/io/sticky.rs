@@ -88,6 +88,10 @@ async fn change<T>(
 impl<D: Disk> Disk for StickyDisk<D> {
     type File = StickyFile<D::File>;
 
+    fn for_commits(&self) -> Self {
+        Self { disk: self.disk.for_commits(), ..self.clone() }
+    }
+
     fn flush_scope(&self) -> FlushScope {
         self.disk.flush_scope()
     }
@@ -168,6 +172,10 @@ impl<D: Disk> Disk for StickyDisk<D> {
 
     async fn write_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         change(&self.health, &self.metering, path, self.disk.write_file(path, bytes)).await
+    }
+
+    async fn write_files(&self, dir: &Path, files: Vec<(String, Vec<u8>)>) -> io::Result<()> {
+        change(&self.health, &self.metering, dir, self.disk.write_files(dir, files)).await
     }
 
     async fn write_private_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {

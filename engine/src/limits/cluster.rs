@@ -102,6 +102,43 @@ pub(crate) const STALL_MIN: Duration = Duration::from_secs(2);
 /// A stall makes a node sick only if it is this many times as long as those of most nodes.
 pub(crate) const STALL_RATIO: u32 = 4;
 
+/// The least time over which the commits of a disk are averaged.
+pub(crate) const DISK_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A disk without a commit for this long is compared with no other.
+pub(crate) const DISK_IDLE: Duration = Duration::from_secs(10);
+
+/// A disk becomes slow only after so many slow samples in a row.
+pub(crate) const SLOW_DISK_SAMPLES: u32 = 3;
+
+/// The ratios of its commit time to that of other nodes at which a disk becomes and stays slow.
+pub(crate) const SLOW_DISK_RATIOS: (u32, u32) = (8, 4);
+
+/// For how long a slow disk must be fast before it returns: the first time, and after relapses.
+pub(crate) const SLOW_DISK_HOLD: (Duration, Duration) =
+    (Duration::from_secs(10), Duration::from_secs(300));
+
+/// A load of so many bytes per second slows no disk down, so even an idle one is comparable.
+pub(crate) const LIGHT_LOAD_BYTES_PER_S: u64 = 1 << 20;
+
+/// The most nodes whose disk loads one response to a heartbeat has.
+pub(crate) const DISK_LOADS_MAX: usize = 64;
+
+/// How often a follower on an impaired disk tells its leader so, in nanoseconds.
+pub(crate) const IMPAIRMENT_REPORT_NS: u64 = 1_000_000_000;
+
+/// For how many milliseconds the leader believes that.
+pub(crate) const IMPAIRMENT_EXPIRY_MS: u64 = 3_000;
+
+/// The longest time for which the controller waits for leaders to commit their appends.
+pub(crate) const DRAIN_WAIT: Duration = Duration::from_millis(100);
+
+/// How often a leader checks meanwhile whether it is done.
+pub(crate) const DRAIN_POLL: Duration = Duration::from_millis(1);
+
+/// For how many nanoseconds such a leader pauses its appends, unless its epoch ends before.
+pub(crate) const DRAIN_PAUSE_NS: u64 = 500_000_000;
+
 /// How long a sick node tries to copy the metadata before it stops serving.
 pub(crate) const METADATA_COPY_WAIT: Duration = Duration::from_secs(1);
 

@@ -37,6 +37,36 @@ pub(crate) const JOURNAL_BUSY_NS: u64 = 10_000_000;
 /// The least time between two journals that a busy node creates, in nanoseconds.
 pub(crate) const JOURNAL_DEMAND_PAUSE_NS: u64 = 250_000_000;
 
+/// The synced journal grows until each of its files has so many bytes for each log that uses it.
+pub(crate) const JOURNAL_BYTES_PER_LOG: u64 = 128 << 10;
+
+/// Each file grows to at most so many bytes, which a startup reads into memory.
+pub(crate) const JOURNAL_GROWN_FILE_BYTES_MAX: u64 = 128 << 20;
+
+/// A file grows by so many bytes between two fsyncs.
+pub(crate) const JOURNAL_GROWTH_STEP_BYTES: u64 = 8 << 20;
+
+/// The most logs whose entries one record of a journal revokes.
+pub(crate) const JOURNAL_REVOCATIONS_AT_ONCE: usize = 1_024;
+
+/// The logs of a deleted topic that leave the journals together.
+pub(crate) const LOGS_LEAVING_AT_ONCE: usize = 64;
+
+/// A roll by `segment.ms` is deferred only for a batch that is at most so much newer than the rest.
+pub(crate) const ROLL_DEFERRAL_GAP_MS: i64 = 60_000;
+
+/// A log creates its next file in the last part in so many of `segment.ms`.
+pub(crate) const NEXT_FILE_LEAD_SHARE: i64 = 4;
+
+/// The size of the file that a new partition creates ahead. It holds a default batch of Java.
+pub(crate) const FIRST_FILE_BYTES: u64 = 32 << 10;
+
+/// The shortest and the longest pause between two jobs that create or seal files, in nanoseconds.
+pub(crate) const HOUSEKEEPING_PAUSE_NS: (u64, u64) = (500_000, 50_000_000);
+
+/// A roll or seal that has waited for so many nanoseconds starts without a pause.
+pub(crate) const HOUSEKEEPING_LATE_NS: u64 = 5_000_000_000;
+
 /// The largest `millrace.journal.bytes`.
 pub const JOURNAL_BYTES_MAX: u64 = 1 << 30;
 
@@ -144,7 +174,7 @@ pub(crate) const TRIAL_MARGIN: f64 = 1.1;
 pub(crate) const UNSEALED_CLOSE_FROM_LOGS: usize = 256;
 
 /// It still seals a segment that ends in more preallocated bytes than this, which startup reads.
-pub(crate) const UNSEALED_CLOSE_ZEROS_BYTES: u64 = 256 << 10;
+pub(crate) const UNSEALED_CLOSE_ZEROS_BYTES: u64 = 384 << 10;
 
 /// It writes a recovery point if startup would scan more bytes of batches than this.
 pub(crate) const UNSEALED_CLOSE_SCAN_BYTES: u64 = 64 << 10;
@@ -203,8 +233,8 @@ pub const FLUSH_BUDGET: Duration = Duration::from_millis(500);
 /// Space of so many bytes is allocated in one piece, also if it is zero-filled afterwards.
 pub(crate) const ALLOCATE_FROM_BYTES: u64 = 1 << 20;
 
-/// No producer waits for a checkpoint's fsync, so a log behind a journal reserves its space from so
-/// many times fewer bytes on. Below that, the fsync would write more metadata than it saves zeros.
+/// If each checkpoint fsyncs its file anyway, a log behind a journal reserves its space from so many
+/// times fewer bytes on. Below that, the fsync would write more metadata than it saves zeros.
 pub(crate) const JOURNAL_RESERVE_TIMES: u64 = 6;
 
 /// A log that grows by so many bytes between two flushes has its space reserved instead of zeroed.
@@ -366,6 +396,12 @@ pub const RECYCLED_SEGMENT_MS: i64 = 600_000;
 /// The number of logs that may sync a small file in one round of the periodic check. Each sync
 /// delays the flushes of appends, so thousands of idle logs must be spread over many rounds.
 pub const PERIODIC_CHECK_SYNCS_PER_ROUND: usize = 16;
+
+/// A round may do one such sync for so many appended bytes, if that allows more.
+pub(crate) const PERIODIC_CHECK_BYTES_PER_SYNC: u64 = 2 << 20;
+
+/// It does at most so many, so that their pauses take no longer than its interval.
+pub(crate) const PERIODIC_CHECK_SYNCS_MAX: usize = 96;
 
 /// The pause after each of those syncs.
 pub const PERIODIC_CHECK_PAUSE: Duration = Duration::from_millis(20);

@@ -27,7 +27,7 @@ use crate::{
         },
         write::{
             append::{self, AppendError, Appended},
-            checkpoint, close, displaced, flush, producer_expiry, seal,
+            checkpoint, close, displaced, flush, journal, next_file, producer_expiry, seal,
         },
     },
     types::{LeaderEpoch, Offset, ProducerId},
@@ -450,6 +450,21 @@ impl<E: Env> Log<E> {
     #[must_use]
     pub fn segment_count(&self) -> usize {
         self.shared.state.borrow().segments.len()
+    }
+
+    /// Has a new log create its first file in the background, before an append needs it.
+    pub(crate) fn prepare_first_file(&self) {
+        next_file::start_if_near(&self.shared);
+    }
+
+    /// Does the first step of a deletion, so that many logs can share its fsyncs.
+    pub(crate) async fn leave_journals(&self) {
+        let _the_deletion_reports_it = journal::leave(&self.shared).await;
+    }
+
+    /// Sets `segment.jitter.ms`.
+    pub(crate) fn set_roll_jitter(&self, jitter_ms: i64) {
+        self.shared.state.borrow_mut().tasks.next_file.set_jitter_ms(jitter_ms);
     }
 
     #[cfg(test)]

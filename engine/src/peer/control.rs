@@ -217,6 +217,19 @@ pub(crate) enum RequestBody {
     Metadata,
     /// It follows each response to a heartbeat, and has no response. Protocol level 8.
     Position(Box<PositionReport>),
+    /// The controller is about to end these leader epochs. Protocol level 9.
+    Drain(Vec<Leadership>),
+}
+
+/// The protocol level from which a node understands [`RequestBody::Drain`].
+pub(crate) const DRAIN_LEVEL: u16 = 9;
+
+/// One leader epoch of a partition.
+#[derive(Clone, Copy, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct Leadership {
+    pub(crate) topic: [u8; 16],
+    pub(crate) partition: i32,
+    pub(crate) leader_epoch: i32,
 }
 
 #[derive(Clone, Debug, Archive, Serialize, Deserialize)]
@@ -241,6 +254,8 @@ pub(crate) enum ResponseBody {
     Unreachable(String),
     /// It precedes each heartbeat. Protocol level 8.
     Position(Box<PositionReport>),
+    /// The leaders have committed what they had appended, or have given up. Protocol level 9.
+    Drained,
 }
 
 /// Why two nodes do not work together.
@@ -359,6 +374,9 @@ pub(crate) enum PartitionAction {
     /// The same for the last electable replica, whose recovery has dropped corrupt records. The
     /// next election then waits for all replicas. It needs [`LOG_REPORT_LEVEL`].
     Suspect { leader_epoch: i32 },
+    /// The leader's disk is impaired. It asks to leave the ISR, and names the next leader.
+    /// Protocol level 9.
+    HandOver { partition_epoch: i32, successor: i32 },
 }
 
 /// Metadata records that take effect only if the metadata still has the version they were planned

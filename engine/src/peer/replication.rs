@@ -15,6 +15,10 @@ pub(crate) const CALL_FORWARDING_LEVEL: u16 = 8;
 /// The protocol level from which a leader sends [`ToFollower::InSyncSince`].
 pub(crate) const IN_SYNC_SINCE_LEVEL: u16 = 8;
 
+/// The protocol level from which a follower sends [`ToLeader::Impaired`], and a leader asks the
+/// controller to hand its partition over.
+pub(crate) const IMPAIRMENT_LEVEL: u16 = 9;
+
 /// A follower's request for the records of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub(crate) struct Subscribe {
@@ -55,7 +59,17 @@ pub(crate) enum ToLeader {
         call: u64,
         bytes: u32,
     },
+    /// The replica of `node` is on a slow disk, or with `is_stalled` on a full or hung one.
+    Impaired {
+        topic: [u8; 16],
+        partition: i32,
+        node: i32,
+        is_stalled: bool,
+    },
 }
+
+// A new variant must not change the size that older releases expect.
+const _: () = assert!(size_of::<ArchivedToLeader>() == 8 + size_of::<ArchivedSubscribe>());
 
 /// What a leader sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]

@@ -8,7 +8,7 @@
 use super::Pace;
 use crate::{
     planted::{AnyBug, is_planted},
-    types::{NodeId, Offset},
+    types::{Impairment, NodeId, Offset},
 };
 
 /// A follower's acknowledged end before its first report.
@@ -53,6 +53,7 @@ struct Follower {
     subscribed: Option<u64>,
     /// It has nearly caught up, and the high watermark waits for it so that it can close the gap.
     is_joining: bool,
+    impairment: Option<Impairment>,
     ack_end: Offset,
     log_start: Offset,
     /// The leader's end when the follower was last seen to keep up.
@@ -74,6 +75,7 @@ impl Follower {
             registered: None,
             subscribed: None,
             is_joining: false,
+            impairment: None,
             ack_end: UNKNOWN,
             log_start: UNKNOWN,
             target: UNKNOWN,
@@ -101,6 +103,8 @@ pub(crate) struct Leader {
     proposal: Option<Proposal>,
     /// The leader's own acknowledged end, and for how long followers have been ahead of it.
     stalled: (Offset, u64),
+    /// The state of the leader's own disk.
+    impairment: Option<Impairment>,
 }
 
 impl Leader {
@@ -114,6 +118,7 @@ impl Leader {
             followers: Vec::new(),
             proposal: None,
             stalled: (UNKNOWN, 0),
+            impairment: None,
         };
         leader.assign(assignment);
         leader
@@ -184,6 +189,30 @@ impl Leader {
         others >= self.min_isr
             && (is_full
                 || pace.is_at_fault(None, self.stalled.1, limits.blocking_ms.saturating_mul(2)))
+    }
+
+    /// Takes the state of the leader's `own` disk, and that of each follower's.
+    pub(crate) fn set_impairments(
+        &mut self,
+        own: Option<Impairment>,
+        of_follower: impl Fn(NodeId) -> Option<Impairment>,
+    ) {
+        self.impairment = own;
+        self.followers.iter_mut().for_each(|it| it.impairment = of_follower(it.node));
+    }
+
+    /// Whether at least two in-sync replicas, and the minimum ISR, are on unimpaired disks.
+    fn can_spare_impaired(&self) -> bool {
+        let sound = self.followers.iter().filter(|it| it.is_in_isr && it.impairment.is_none());
+        usize::from(self.impairment.is_none()) + sound.count() >= self.min_isr.max(2)
+    }
+
+    /// The partition epoch and the next leader, if this one should leave the ISR for its disk.
+    pub(crate) fn successor(&self) -> Option<(i32, NodeId)> {
+        self.impairment.filter(|_| self.can_spare_impaired())?;
+        let successor = self.followers.iter().find(|it| it.is_in_isr && it.impairment.is_none());
+        assert!(successor.is_some(), "the replicas that remain are followers");
+        successor.map(|it| (self.partition_epoch, it.node))
     }
 
     /// For how long the slowest in-sync follower has been behind.
@@ -269,6 +298,7 @@ impl Leader {
         pace: &mut Pace,
     ) -> Option<&Proposal> {
         assert!(high_watermark <= ack_end, "the leader is a member of the ISR");
+        let can_spare_impaired = self.can_spare_impaired();
         for follower in &mut self.followers {
             let paused_ms = follower.copy_pause_ms.map(|ms| ms.saturating_add(elapsed_ms));
             assert!(paused_ms.is_none() || !follower.is_in_isr, "a copy ends in the ISR");
@@ -290,6 +320,7 @@ impl Leader {
                 follower.lag_ms = follower.lag_ms.saturating_add(elapsed_ms);
                 follower.is_joining &= follower.lag_ms <= limits.blocking_ms;
             }
+            follower.is_joining &= follower.impairment.is_none() || !can_spare_impaired;
             assert!(idle_ms <= follower.lag_ms, "a follower is idle only while it lags");
         }
         let is_behind = self.followers.iter().any(|it| it.is_in_isr && it.ack_end > ack_end);
@@ -328,11 +359,17 @@ impl Leader {
         let stays = |it: &Follower| it.is_in_isr && it.lag_ms <= limits.any_ms;
         let mut wanted: Vec<_> =
             self.followers.iter().filter(|it| joins(it) || stays(it)).collect();
+        let is_sound = |it: &&Follower| it.impairment.is_none();
+        let sound = wanted.iter().copied().filter(is_sound).count();
+        if usize::from(self.impairment.is_none()) + sound >= self.min_isr.max(2) {
+            wanted.retain(is_sound);
+        }
         let mut spare = (1 + wanted.len()).saturating_sub(self.min_isr);
         wanted.retain(|it| {
             let blocks = it.is_in_isr
                 && it.ack_end < ack_end
-                && pace.is_at_fault(Some(it.node), it.lag_ms, limits.blocking_ms);
+                && ((it.impairment == Some(Impairment::Stalled) && it.lag_ms > 0)
+                    || pace.is_at_fault(Some(it.node), it.lag_ms, limits.blocking_ms));
             let leaves = blocks && spare > 0;
             spare -= usize::from(leaves);
             !leaves
@@ -465,6 +502,56 @@ mod tests {
             assert_eq!(leader.should_resign(true, LIMITS, &Pace::default()), resigns);
             assert!(leader.tick(501, Offset(4), Offset(4), LIMITS, &mut Pace::default()).is_none());
             assert_eq!(leader.should_resign(false, LIMITS, &Pace::default()), resigns);
+        }
+    }
+
+    /// The followers that the leader proposes at once, if these disks are impaired. 1 is its own.
+    fn proposed(leader: &mut Leader, impaired: &[i32], it: Impairment) -> Option<Vec<i32>> {
+        let of = |node: NodeId| impaired.contains(&node.0).then_some(it);
+        leader.set_impairments(of(NodeId(1)), of);
+        leader.tick(100, Offset(5), Offset(10), LIMITS, &mut Pace::default());
+        let proposal = leader.tick(100, Offset(5), Offset(10), LIMITS, &mut Pace::default())?;
+        Some(proposal.followers.iter().map(|(node, _)| node.0).collect())
+    }
+
+    #[test]
+    fn a_slow_follower_leaves_only_if_two_sound_replicas_and_the_minimum_remain() {
+        for (slow, min_isr, expected) in [
+            (&[3][..], 1, Some(vec![2])),
+            (&[3], 2, Some(vec![2])),
+            (&[3], 3, None),
+            (&[2, 3], 1, None),
+            (&[1, 3], 1, None),
+        ] {
+            let mut leader = leader(&assignment(0, true, min_isr));
+            assert_eq!(proposed(&mut leader, slow, Impairment::Slow), expected, "{slow:?}");
+        }
+    }
+
+    #[test]
+    fn a_stalled_follower_that_blocks_leaves_at_once_down_to_the_minimum() {
+        let mut leader = leader(&assignment(0, true, 1));
+        assert_eq!(proposed(&mut leader, &[2, 3], Impairment::Stalled), Some(vec![2]));
+    }
+
+    #[test]
+    fn a_slow_follower_that_keeps_up_is_neither_awaited_nor_proposed_unless_it_is_needed() {
+        for (min_isr, expected) in [(2, None), (3, Some(vec![2, 3]))] {
+            let mut leader = leader(&assignment(0, false, min_isr));
+            leader.acknowledged(THREE, Offset(10), Offset(0));
+            assert_eq!(proposed(&mut leader, &[3], Impairment::Slow), expected);
+            assert_eq!(leader.waits_for(THREE), min_isr == 3);
+        }
+    }
+
+    #[test]
+    fn a_slow_leader_names_a_sound_successor_if_it_can_leave_the_isr() {
+        for (slow, min_isr, expected) in
+            [(&[1][..], 2, Some((0, TWO))), (&[1], 3, None), (&[1, 2], 1, None), (&[3], 1, None)]
+        {
+            let mut leader = leader(&assignment(0, true, min_isr));
+            proposed(&mut leader, slow, Impairment::Slow);
+            assert_eq!(leader.successor(), expected, "{slow:?}");
         }
     }
 

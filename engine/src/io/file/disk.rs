@@ -46,6 +46,7 @@ pub(super) const PRIVATE_MODE: u32 = 0o600;
 #[derive(Clone)]
 pub struct RealDisk {
     pub(super) shared: Rc<Shared>,
+    is_for_commits: bool,
 }
 
 pub(super) struct Shared {
@@ -53,6 +54,7 @@ pub(super) struct Shared {
     pub(super) queue: DiskQueue,
     pub(super) pool: Pool,
     pub(super) blocking: Blocking,
+    pub(super) blocking_for_commits: Blocking,
     pub(super) capabilities: Capabilities,
     dir: PathBuf,
     pub(super) flush_handle: Arc<OwnedFd>,
@@ -88,9 +90,10 @@ impl RealDisk {
             dir: dir.to_owned(),
             flush_handle: Arc::new(flush_handle.into()),
             zeros: Zeros::new(),
-            blocking: local.blocking.for_device(device),
+            blocking: local.blocking.for_device(device, false),
+            blocking_for_commits: local.blocking.for_device(device, true),
         };
-        Ok(Self { shared: Rc::new(shared) })
+        Ok(Self { shared: Rc::new(shared), is_for_commits: false })
     }
 
     /// How this disk is written, for the start-up line: `direct pre-written` (direct writes, one
@@ -100,11 +103,15 @@ impl RealDisk {
         self.shared.capabilities.describe()
     }
 
+    fn threads(&self) -> &Blocking {
+        if self.is_for_commits { &self.shared.blocking_for_commits } else { &self.shared.blocking }
+    }
+
     async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        self.shared.blocking.run(work).await
+        self.threads().run(work).await
     }
 
     /// Runs `work` on `path`, unless its log directory is no longer the one that was opened.
@@ -120,6 +127,10 @@ impl RealDisk {
 
 impl Disk for RealDisk {
     type File = RealFile;
+
+    fn for_commits(&self) -> Self {
+        Self { shared: self.shared.clone(), is_for_commits: true }
+    }
 
     fn flush_scope(&self) -> FlushScope {
         self.shared.capabilities.flush_scope
@@ -195,7 +206,7 @@ impl Disk for RealDisk {
 
     async fn file_lengths<const N: usize>(&self, paths: [PathBuf; N]) -> [io::Result<u64>; N] {
         let length = |path| Ok(fs::metadata(path)?.len());
-        self.shared.blocking.run(move || paths.map(length)).await
+        self.threads().run(move || paths.map(length)).await
     }
 
     async fn find_displaced(&self, files: Vec<(RealFile, PathBuf)>) -> Vec<usize> {
@@ -230,6 +241,16 @@ impl Disk for RealDisk {
     async fn write_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         let bytes = copy_in_turns(bytes).await;
         self.at_path(path, move |path| replace_file(path, &bytes, 0o666)).await
+    }
+
+    async fn write_files(&self, dir: &Path, files: Vec<(String, Vec<u8>)>) -> io::Result<()> {
+        self.at_path(dir, move |dir| {
+            for (name, bytes) in files {
+                write_and_rename(&dir.join(name), &bytes, 0o666)?;
+            }
+            sync_dir(dir)
+        })
+        .await
     }
 
     async fn write_private_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
@@ -276,6 +297,11 @@ pub(super) fn read_file(path: &Path, cap_bytes: u64) -> io::Result<Vec<u8>> {
 }
 
 fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+    write_and_rename(path, bytes, mode)?;
+    path.parent().map_or(Ok(()), sync_dir)
+}
+
+fn write_and_rename(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(TEMPORARY_SUFFIX);
     let mut file =
@@ -287,6 +313,5 @@ fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     }
     file.sync_all().map_err(FlushFailed::mark)?;
     check_path(path)?;
-    fs::rename(&temporary, path)?;
-    path.parent().map_or(Ok(()), sync_dir)
+    fs::rename(&temporary, path)
 }

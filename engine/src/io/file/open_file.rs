@@ -165,7 +165,8 @@ impl DiskFile for RealFile {
 
     async fn allocate(&self, offset: u64, length: u64) -> io::Result<bool> {
         let fd = self.open.fd.clone();
-        self.open.disk.blocking.run(move || sys::allocate(fd.as_fd(), offset, length)).await
+        let threads = &self.open.disk.blocking_for_commits;
+        threads.run(move || sys::allocate(fd.as_fd(), offset, length)).await
     }
 
     async fn write_zeros(&self, offset: u64, length: u64) -> io::Result<()> {
@@ -230,7 +231,8 @@ impl DiskFile for RealFile {
 
     async fn is_overwritable(&self) -> bool {
         let fd = self.open.fd.clone();
-        let asked = self.open.disk.blocking.run(move || sys::is_overwritable(fd.as_fd()));
+        let asked =
+            self.open.disk.blocking_for_commits.run(move || sys::is_overwritable(fd.as_fd()));
         asked.await.unwrap_or(false)
     }
 

@@ -3,7 +3,8 @@
 //! All shards share two small pools, for file system calls and for CPU-heavy work,
 //! so that a file operation never waits behind a batch. Threads start on demand and run on the CPUs
 //! of the thread that started the shards. Each further file system gets its own pool for file
-//! system calls, so that a hung disk delays no other.
+//! system calls, so that a hung disk delays no other. The calls that a commit may wait for have
+//! another pool on each file system, so that they never queue behind seals or deletions.
 //!
 //! Jobs start in order of arrival. A file system call runs even if its caller has gone, whereas
 //! CPU-heavy work is then skipped. A panic in a job aborts the process.
@@ -27,12 +28,15 @@ use crate::{
 
 type Work = Box<dyn FnOnce() + Send>;
 
+/// A device number, and whether the pool is the one for commits.
+type PoolKey = (u64, bool);
+
 /// A handle on the threads; clones share them. They end with [`Blocking::finish`].
 #[derive(Clone)]
 pub(in crate::io) struct Blocking {
     files: ThreadPool,
-    /// The pool of each file system, by device number. The first one uses `files`.
-    devices: Arc<Mutex<Vec<(u64, ThreadPool)>>>,
+    /// The pools of the file systems. The first one is `files`.
+    devices: Arc<Mutex<Vec<(PoolKey, ThreadPool)>>>,
     long: ThreadPool,
     lookups: Lookups,
 }
@@ -70,14 +74,15 @@ impl Blocking {
     }
 
     /// A handle whose file system calls run on the threads of `device`.
-    pub(in crate::io) fn for_device(&self, device: u64) -> Self {
+    pub(in crate::io) fn for_device(&self, device: u64, is_for_commits: bool) -> Self {
+        let key = (device, is_for_commits);
         let mut devices = self.devices.lock().unwrap_or_else(PoisonError::into_inner);
-        let at = devices.iter().position(|(known, _)| *known == device).unwrap_or_else(|| {
+        let at = devices.iter().position(|(known, _)| *known == key).unwrap_or_else(|| {
             let pool = match devices.is_empty() {
                 true => self.files.clone(),
                 false => ThreadPool::new("blocking", BLOCKING_THREADS, self.files.cpus.clone()),
             };
-            devices.push((device, pool));
+            devices.push((key, pool));
             devices.len() - 1
         });
         Self { files: devices[at].1.clone(), ..self.clone() }

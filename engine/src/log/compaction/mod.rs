@@ -28,7 +28,7 @@ use crate::{
     io::Env,
     log::{
         state::Shared,
-        write::{append::roll_segment, flush, seal},
+        write::{flush, roll::roll_segment, seal},
     },
 };
 

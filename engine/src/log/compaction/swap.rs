@@ -49,7 +49,7 @@ pub(super) async fn commit<E: Env>(
     for input in group {
         delete::make_way(shared, input.base, || shared.check_may_compact().is_ok()).await;
     }
-    journal::drop_entries(shared).await.map_err(Halt::Failed)?;
+    journal::drop_entries_below(shared, cleaned.seal.end).await.map_err(Halt::Failed)?;
     let is_free = || shared.state.borrow().tasks.reindexer.replacing().is_none().then_some(());
     shared.changed.wait_for(is_free).await;
     if let Err(halt) = begin(shared, group) {

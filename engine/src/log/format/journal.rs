@@ -2,7 +2,9 @@
 //!
 //! The header holds a random nonce, and only records that start with this nonce count. A new nonce
 //! therefore empties the file. No producer can guess it, so no payload can pass for a record.
-//! Decoding never panics, and allocates nothing.
+//! Decoding never panics, and allocates nothing by a declared size.
+
+use std::collections::BTreeMap;
 
 use super::frame::{FRAME_BYTES, Format};
 use crate::{
@@ -13,7 +15,9 @@ use crate::{
     types::Offset,
 };
 
-const FORMAT: Format = Format { magic: *b"MRJL", version: 1 };
+const FORMAT: Format = Format { magic: *b"MRJL", version: 2 };
+/// Up to 0.5.0, a file had a fixed length and no revocations.
+const FIRST_FORMAT: Format = Format { version: 1, ..FORMAT };
 const SUFFIX: &str = ".journal";
 
 /// The first record starts here.
@@ -55,9 +59,10 @@ pub(crate) enum Ending {
 }
 
 impl Header {
-    /// The whole block.
-    pub(crate) fn encode(self) -> TailBuf {
-        let content = [&self.nonce.to_be_bytes()[..], &[u8::from(self.is_padded)]].concat();
+    /// The whole block, for a file whose records may reach up to `file_bytes`.
+    pub(crate) fn encode(self, file_bytes: u64) -> TailBuf {
+        let (nonce, length) = (self.nonce.to_be_bytes(), file_bytes.to_be_bytes());
+        let content = [&nonce[..], &[u8::from(self.is_padded)], &length].concat();
         let mut block = TailBuf::unpooled(HEADER_BYTES);
         let mut frame = FORMAT.encode(&content);
         assert!(frame.len() <= HEADER_COPY_AT, "the copies do not overlap");
@@ -69,9 +74,21 @@ impl Header {
 
     /// The header of a file's bytes. A file without a valid one has no records.
     pub(crate) fn decode(file: &[u8]) -> Option<Self> {
-        let frame = FORMAT.decode(file).or_else(|| FORMAT.decode(file.get(HEADER_COPY_AT..)?));
-        let mut fields = Fields::new(frame?);
+        let mut fields = Self::fields(file)?;
         Some(Self { nonce: fields.u64()?, is_padded: fields.u8()? != 0 })
+    }
+
+    /// The length that the file had when it got its header. Version 1 does not have it.
+    pub(crate) fn file_bytes(file: &[u8]) -> Option<u64> {
+        let mut fields = Self::fields(file)?;
+        fields.bytes(8 + 1)?;
+        fields.u64()
+    }
+
+    fn fields(file: &[u8]) -> Option<Fields<'_>> {
+        let copies = [Some(file), file.get(HEADER_COPY_AT..)];
+        let decode = |copy| FORMAT.decode(copy).or_else(|| FIRST_FORMAT.decode(copy));
+        copies.into_iter().flatten().find_map(decode).map(Fields::new)
     }
 
     /// The version of a valid header that a later release wrote.
@@ -90,6 +107,21 @@ impl Header {
     pub(crate) fn entries(self, file: &[u8]) -> impl Iterator<Item = Entry<'_, &[u8]>> {
         let records = self.records(file).flatten().map(Fields::new);
         records.flat_map(|mut fields| std::iter::from_fn(move || Entry::decode(&mut fields)))
+    }
+
+    /// The entries with batches that no later entry has revoked.
+    pub(crate) fn live_entries(self, file: &[u8]) -> Vec<Entry<'_, &[u8]>> {
+        let (mut entries, mut revoked) = (Vec::from_iter(self.entries(file)), BTreeMap::new());
+        entries.reverse();
+        entries.retain(|entry| {
+            let below = revoked.entry(entry.directory).or_insert(Offset(0));
+            if entry.bytes.is_empty() {
+                *below = entry.base.max(*below);
+            }
+            !entry.bytes.is_empty() && entry.base >= *below
+        });
+        entries.reverse();
+        entries
     }
 
     /// Whether a valid record follows an invalid one. A crash cannot cause that in a padded file,
@@ -194,7 +226,8 @@ pub(crate) fn entry_bytes(directory: &str, bytes: usize) -> usize {
     1 + directory.len() + 8 + 4 + 4 + bytes
 }
 
-/// Whole batches, and where they belong.
+/// Whole batches, and where they belong. An entry without batches is a *revocation*: it voids the
+/// earlier entries of its directory in this file, as far as their `base` is below its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Entry<'a, B> {
     /// The name of the partition's directory, which is beside the journal file.
@@ -224,7 +257,7 @@ mod tests {
 
     /// A file with one record for each directory name.
     fn file(header: Header, directories: &[&str]) -> Vec<u8> {
-        let mut bytes = header.encode().io_range(0..HEADER_BYTES).copy_bytes();
+        let mut bytes = header.encode(1 << 20).io_range(0..HEADER_BYTES).copy_bytes();
         for (position, directory) in (0..).zip(directories) {
             let chain = Chain::from(Slice::copy_of(directory.repeat(9).as_bytes()));
             let entry = Entry { directory, base: Offset(7), position, bytes: &chain };

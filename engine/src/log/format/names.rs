@@ -24,6 +24,8 @@ pub(crate) const SWAP_SUFFIX: &str = "swap";
 pub(crate) const RECYCLE_GUARD_SUFFIX: &str = "fence";
 /// Our record of a growing segment, from which a startup reads on.
 pub(crate) const RECOVERY_POINT_SUFFIX: &str = "point";
+/// An empty file that is ready to become the first segment at or after the offset in its name.
+pub(crate) const NEXT_SUFFIX: &str = "next";
 /// Added to the name of a file of a segment that a cleaning makes.
 pub(crate) const CLEANED_SUFFIX: &str = ".cleaned";
 /// Added to the name of a file that is to be removed.
@@ -47,7 +49,7 @@ pub(crate) fn parse_name(name: &str, suffix: &str) -> Option<Offset> {
 }
 
 /// Whether a file of this name is part of a cleaning that did not come to its swap, or of another
-/// small file that was being written when the process ended.
+/// small file that was being written when the process ended, or has not become a segment.
 pub(crate) fn is_unfinished(name: &str) -> bool {
     const SMALL: [&str; 7] = [
         INDEX_SUFFIX,
@@ -63,7 +65,7 @@ pub(crate) fn is_unfinished(name: &str) -> bool {
             let is_small = SMALL.iter().any(|suffix| parse_name(whole, suffix).is_some());
             is_small || whole.ends_with(CLEANED_SUFFIX)
         }
-        None => name.ends_with(CLEANED_SUFFIX),
+        None => name.ends_with(CLEANED_SUFFIX) || parse_name(name, NEXT_SUFFIX).is_some(),
     }
 }
 

@@ -112,10 +112,23 @@ pub(crate) async fn write_files<D: Disk>(
     indexes: &Indexes,
     record: &SealRecord,
 ) -> io::Result<()> {
-    let path = |suffix| dir.join(file_name(record.base, suffix) + ending);
-    disk.write_file(&path(INDEX_SUFFIX), &indexes.encode_offsets()).await?;
-    disk.write_file(&path(TIME_INDEX_SUFFIX), &indexes.encode_times()).await?;
-    disk.write_file(&path(SEAL_SUFFIX), &record.encode()).await
+    write_files_with(disk, dir, ending, indexes, record, Vec::new()).await
+}
+
+/// As [`write_files`]. The `others` share the sync of the directory with the indexes.
+pub(crate) async fn write_files_with<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    ending: &str,
+    indexes: &Indexes,
+    record: &SealRecord,
+    mut others: Vec<(String, Vec<u8>)>,
+) -> io::Result<()> {
+    let name = |suffix| file_name(record.base, suffix) + ending;
+    others.push((name(INDEX_SUFFIX), indexes.encode_offsets()));
+    others.push((name(TIME_INDEX_SUFFIX), indexes.encode_times()));
+    disk.write_files(dir, others).await?;
+    disk.write_file(&dir.join(name(SEAL_SUFFIX)), &record.encode()).await
 }
 
 /// The indexes that a seal record vouches for; `None` when they are not what it says.

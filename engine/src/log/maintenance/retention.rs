@@ -23,9 +23,7 @@ use crate::{
             segment::Segment,
             volume::{Volume, clock_guard::ClockJump},
         },
-        write::{
-            append::roll_segment, checkpoint, displaced, flush, producer_expiry, recycle, seal,
-        },
+        write::{checkpoint, displaced, flush, producer_expiry, recycle, roll::roll_segment, seal},
     },
     types::Offset,
 };

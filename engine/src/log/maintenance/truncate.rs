@@ -53,7 +53,12 @@ pub(crate) async fn close_and_truncate<E: Env>(
             return Err(refused());
         }
     }
-    if let Err(error) = close::close(shared).await {
+    let closed = match tail {
+        Tail::Delete => close::close_unsealed(shared).await,
+        // The preallocated space must not be set aside with the batches.
+        Tail::SetAside => close::close(shared).await,
+    };
+    if let Err(error) = closed {
         if matches!(error.kind(), Kind::Full | Kind::Corrupt) || error.is_resource_exhaustion() {
             delete::stop_all_tasks(shared).await;
         }

@@ -31,7 +31,7 @@ use crate::{
         journal::{self, Ending, HEADER_BYTES, Header, is_journal_name},
         journal_manifest::{Manifest, is_journal_manifest_name},
         loss_marker::{LossMarker, RUN_FILE_NAME},
-        names::{LOG_SUFFIX, SEAL_SUFFIX, file_name, parse_name},
+        names::{LOG_SUFFIX, NEXT_SUFFIX, SEAL_SUFFIX, file_name, parse_name},
         seal_record::SealRecord,
         set_aside::Reason,
         stale_contents::is_zero,
@@ -151,7 +151,7 @@ pub async fn missing_journaled_logs<D: Disk>(disk: &D, directory: &Path) -> Resu
     for path in names.iter().filter(is_replayed).map(|name| directory.join(name)) {
         let file =
             disk.read_file(&path, JOURNAL_BYTES_MAX).await.map_err(|it| failed(&path, &it))?;
-        let entries = Header::decode(&file).into_iter().flat_map(|header| header.entries(&file));
+        let entries = Header::decode(&file).into_iter().flat_map(|it| it.live_entries(&file));
         let last: BTreeMap<_, _> = entries.map(|entry| (entry.directory, entry)).collect();
         for (name, entry) in last {
             let is_gone = lacks_segment(disk, &directory.join(name), entry.base, entry.bytes).await;
@@ -176,10 +176,32 @@ async fn lacks_segment<D: Disk>(
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),
         listed => listed?,
     };
-    if names.iter().filter_map(|name| parse_name(name, LOG_SUFFIX)).any(|found| found >= base) {
+    if names.iter().filter_map(|name| parse_name(name, LOG_SUFFIX)).any(|found| found >= base)
+        || prepared_file(&names, base).is_some()
+    {
         return Ok(false);
     }
     Ok(first_offset_if_kept(batches, recorded_log_start(disk, dir).await?).is_some())
+}
+
+/// The name of the file that was prepared for the segment at `base`, and has not been renamed.
+fn prepared_file(names: &[String], base: Offset) -> Option<String> {
+    let offsets = |suffix| names.iter().filter_map(move |name| parse_name(name, suffix));
+    let from = offsets(NEXT_SUFFIX).filter(|from| *from <= base).max()?;
+    offsets(LOG_SUFFIX).all(|other| other < from).then(|| file_name(from, NEXT_SUFFIX))
+}
+
+/// Opens the segment at `base`, which may still have the name of a prepared file.
+async fn open_segment<D: Disk>(disk: &D, dir: &Path, base: Offset) -> io::Result<D::File> {
+    let path = dir.join(file_name(base, LOG_SUFFIX));
+    match disk.open(&path, OpenMode::WriteExisting).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            let name = prepared_file(&disk.list(dir).await?, base).ok_or(error)?;
+            disk.rename(&dir.join(name), &path).await?;
+            disk.open(&path, OpenMode::WriteExisting).await
+        }
+        opened => opened,
+    }
 }
 
 /// The first offset of `batches`, unless all their records lie before `log_start`.
@@ -293,7 +315,7 @@ async fn read<D: Disk>(disk: &D, path: &Path) -> Result<Vec<u8>> {
         );
         return Err(Error::new(Kind::Invalid, text));
     }
-    let entries = Header::decode(&file).into_iter().flat_map(|header| header.entries(&file));
+    let entries = Header::decode(&file).into_iter().flat_map(|it| it.live_entries(&file));
     let bytes: usize = entries.map(|entry| entry.bytes.len()).sum();
     if bytes > 0 {
         crate::notice!(info: "millrace: {path}: replaying {bytes} bytes of batches");
@@ -317,8 +339,11 @@ impl Damage {
             let parts = file.split_at_checked(HEADER_BYTES);
             parts.is_some_and(|(header, records)| !is_zero(header) && !is_zero(records))
         };
+        let is_truncated = |manifest: Manifest| {
+            (file.len() as u64) < manifest.file_bytes.max(Header::file_bytes(file).unwrap_or(0))
+        };
         let what = match header.map(|header| header.ending(file)) {
-            _ if manifest.is_some_and(|it| (file.len() as u64) < it.file_bytes) => "is truncated",
+            _ if manifest.is_some_and(is_truncated) => "is truncated",
             None if manifest.is_some() || has_records() => "has no valid header",
             Some(Ending::Corrupt) => "has a corrupt record",
             // A kill can interrupt a write to the page cache.
@@ -370,7 +395,7 @@ pub(crate) async fn remove<D: Disk>(disk: &D, path: &Path) -> io::Result<()> {
 async fn replay<D: Disk>(disk: &D, directory: &Path, file: &[u8]) -> io::Result<bool> {
     let Some(header) = Header::decode(file) else { return Ok(true) };
     let mut segments: BTreeMap<(&str, Offset), Vec<Run>> = BTreeMap::new();
-    for entry in header.entries(file) {
+    for entry in header.live_entries(file) {
         let runs = segments.entry((entry.directory, entry.base)).or_default();
         let position = in_memory(entry.position.into());
         match runs.last_mut() {
@@ -410,7 +435,7 @@ async fn replay<D: Disk>(disk: &D, directory: &Path, file: &[u8]) -> io::Result<
 /// Returns whether the segment exists.
 async fn restore<D: Disk>(disk: &D, dir: &Path, base: Offset, runs: &[Run]) -> io::Result<bool> {
     let path = |suffix| dir.join(file_name(base, suffix));
-    let file = match disk.open(&path(LOG_SUFFIX), OpenMode::WriteExisting).await {
+    let file = match open_segment(disk, dir, base).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         opened => opened?,
     };
@@ -432,7 +457,12 @@ async fn restore<D: Disk>(disk: &D, dir: &Path, base: Offset, runs: &[Run]) -> i
             overwrite(&file, position, piece).await?;
         }
     }
-    file.sync().await.map(|()| true)
+    file.sync().await?;
+    // This replay or a killed process may have renamed the file just before its first entry.
+    if runs.iter().any(|run| run.position == 0) {
+        disk.sync_dir(dir).await?;
+    }
+    Ok(true)
 }
 
 /// Writes `piece` at `position`, and keeps the rest of its blocks. It does so even if the bytes

@@ -122,6 +122,33 @@ impl<E: Env> State<E> {
         self.segments.back_mut().expect("a log has a segment to append to")
     }
 
+    /// As [`State::active`], for reading.
+    pub(crate) fn last_segment(&self) -> &Segment<FileOf<E>> {
+        self.segments.back().expect("a log has a segment to append to")
+    }
+
+    /// The length up to which the segment with index `at` has space that a replay can write to.
+    pub(crate) fn replayable_bytes(&self, at: usize) -> u64 {
+        let segment = &self.segments[at];
+        let is_next = |from: Offset| {
+            from <= segment.base && at.checked_sub(1).is_none_or(|it| self.segments[it].base < from)
+        };
+        match self.tasks.next_file.prepared() {
+            Some(file) if is_next(file.from) && segment.guard.is_none() => {
+                file.bytes.max(segment.preallocated)
+            }
+            _ if segment.file.is_some() => segment.preallocated,
+            _ => 0,
+        }
+    }
+
+    /// Whether a journal has batches of a segment that has not got its file yet.
+    pub(crate) fn is_journaled_without_file(&self) -> bool {
+        let journaled = self.tasks.journaled.furthest().map_or(0, |entry| entry.position);
+        let mut unwritten = self.segments.range(self.first_unwritten()..);
+        unwritten.any(|segment| segment.file.is_none() && segment.origin < journaled)
+    }
+
     /// The segment with this base offset, if it is still there.
     pub(crate) fn segment(&mut self, base: Offset) -> Option<&mut Segment<FileOf<E>>> {
         let at = self.segments.partition_point(|segment| segment.base < base);
@@ -223,6 +250,7 @@ impl<E: Env> State<E> {
     pub(crate) fn is_writing_segments(&self) -> bool {
         self.writer.is_running()
             || self.tasks.preallocator.is_running()
+            || self.tasks.next_file.is_creating()
             || self.tasks.sealer.is_busy()
             || self.tasks.reindexer.replacing().is_some()
     }

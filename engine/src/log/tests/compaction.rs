@@ -116,7 +116,7 @@ fn append_keys(world: &World, log: &Log<FakeEnv>, keys: &str) {
 /// Ends the active segment, so that all before can be cleaned.
 fn end_segment(world: &World, log: &Log<FakeEnv>) {
     let now_ms = world.sim.env().wall_ms();
-    crate::log::write::append::roll_segment(&mut log.shared.state.borrow_mut(), now_ms);
+    crate::log::write::roll::roll_segment(&mut log.shared.state.borrow_mut(), now_ms);
     crate::log::write::seal::start(&log.shared);
     world.sim.settle();
 }

@@ -24,6 +24,8 @@ mod record_cache;
 pub(super) mod recycling;
 mod replica_damage;
 mod retention;
+mod revocation;
+mod rolling;
 mod rot;
 mod sealing;
 mod seeks;

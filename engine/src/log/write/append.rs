@@ -6,7 +6,11 @@
 
 use std::rc::Rc;
 
-use super::{displaced, journal, periodic_check, producer_expiry, recycle, writer};
+use super::{
+    displaced, journal, next_file, periodic_check, producer_expiry, recycle,
+    roll::{self, Roll},
+    writer,
+};
 use crate::{
     batch::{EndMarker, Header, TimestampType},
     error::{Error, Kind},
@@ -17,7 +21,7 @@ use crate::{
     },
     log::{
         producers::SequenceCheck,
-        state::{FileOf, Shared, State, segment::Segment},
+        state::{Shared, State},
     },
     types::{LeaderEpoch, Offset},
 };
@@ -106,10 +110,10 @@ pub(super) fn free_memory<E: Env>(shared: &Rc<Shared<E>>, bytes: usize) {
 /// Starts the tasks that an append of `bytes` gives work to. The caller must not borrow the state.
 #[inline]
 pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>, bytes: usize) {
-    let (opened, needs_check) = {
+    let (opened, needs_check, needs_roll) = {
         let mut state = shared.state.borrow_mut();
         let needs_check = state.tasks.periodic_check.try_enqueue();
-        (state.tail.take_opened(), needs_check)
+        (state.tail.take_opened(), needs_check, state.tasks.next_file.take_deferral())
     };
     if let Some(bytes) = opened {
         shared.volume.tail_budget().note(shared, bytes);
@@ -120,6 +124,9 @@ pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>, bytes: usize) {
     producer_expiry::note_growth(shared);
     if needs_check {
         periodic_check::enqueue(shared);
+    }
+    if needs_roll {
+        next_file::start(shared);
     }
     shared.disk().metering().writes().appended_bytes.add(bytes as u64);
     shared.flow.count_append(bytes as u64, || shared.env.monotonic_ns());
@@ -205,14 +212,19 @@ pub(super) fn reserve<E: Env>(
     if size > TINY_BATCH_BYTES && must_leave_buffers(shared, source, waiting + size as u64) {
         return Err(AppendError::Busy);
     }
-    let roll = is_roll_due(state, header, now_ms);
-    if !state.tail.reserve(&shared.pool, size, overdraft_bytes(shared, size), roll, now_ms) {
+    let roll = roll::check(shared, state, header, now_ms);
+    let overdraft_bytes = overdraft_bytes(shared, size);
+    if !state.tail.reserve(&shared.pool, size, overdraft_bytes, roll == Roll::Now, now_ms) {
         return Err(AppendError::Busy);
     }
-    if roll {
-        let guard = recycle::guard_for(shared, state, header, now_ms);
-        roll_segment(state, now_ms);
-        state.active().guard = guard;
+    match roll {
+        Roll::NotDue => {}
+        Roll::Deferred => state.tasks.next_file.note_deferral(),
+        Roll::Now => {
+            let guard = recycle::guard_for(shared, state, header, now_ms);
+            roll::roll_segment(state, now_ms);
+            state.active().guard = guard;
+        }
     }
     Ok(())
 }
@@ -238,38 +250,6 @@ fn overdraft_bytes<E: Env>(shared: &Shared<E>, bytes: usize) -> usize {
     let tails_hold_little =
         || shared.volume.tail_budget().noted_bytes() <= budget_bytes / OVERDRAFT_TAIL_SHARE;
     if is_large && tails_hold_little() { bytes } else { 0 }
-}
-
-/// Kafka's rule (`LogSegment.shouldRoll`): size, age by record timestamps, full index, or an offset
-/// too far from the base. And those of a recycled file.
-pub(super) fn is_roll_due<E: Env>(state: &mut State<E>, header: &Header, now_ms: i64) -> bool {
-    let settings = state.settings.clone();
-    let segment: &Segment<FileOf<E>> = state.active();
-    if segment.size == 0 {
-        return false;
-    }
-    let waited_ms = match segment.first_timestamp_ms() {
-        Some(first) if first >= 0 => header.max_timestamp_ms.saturating_sub(first),
-        _ => now_ms.saturating_sub(segment.begun_ms()),
-    };
-    segment.size + header.size_bytes() as u64 > settings.segment_bytes
-        || waited_ms > settings.segment_ms
-        || segment.is_index_full(settings.segment_index_bytes)
-        || header.last_offset().distance_from(segment.base) > i64::from(i32::MAX)
-        || segment.guard.is_some_and(|guard| !guard.admits(header))
-        || recycle::has_lingered(segment, now_ms)
-}
-
-/// Ends the active segment and begins the next one; the writer makes its file.
-pub(crate) fn roll_segment<E: Env>(state: &mut State<E>, now_ms: i64) {
-    let producers = state.producers.clone();
-    let segment = state.active();
-    assert!(segment.size > 0, "a segment without a batch is not rolled");
-    segment.complete(Some(producers));
-    let (base, origin) = (segment.end, segment.virtual_end());
-    assert!(base == state.offsets.log_end(), "segments follow one another without a gap");
-    state.tail.close_chunk();
-    state.segments.push_back(Segment::empty(base, origin, now_ms));
 }
 
 pub(super) fn store<E: Env>(state: &mut State<E>, header: &Header, payload: &Chain, now_ms: i64) {

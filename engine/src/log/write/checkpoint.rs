@@ -158,8 +158,8 @@ fn witness<E: Env>(state: &State<E>) -> Witness {
 /// The file, made and with both slots written and synced, so that a flush of the disk covers them.
 /// Not kept open: that would be a second descriptor for each log.
 async fn open<E: Env>(shared: &Shared<E>) -> io::Result<FileOf<E>> {
-    let file =
-        shared.disk().open(&shared.dir.join(durable_end::FILE_NAME), OpenMode::Write).await?;
+    let disk = shared.volume.disk_for_commits();
+    let file = disk.open(&shared.dir.join(durable_end::FILE_NAME), OpenMode::Write).await?;
     if file.length().await? < 2 * SLOT_BYTES {
         file.write_zeros(0, 2 * SLOT_BYTES).await?;
     } else if shared.state.borrow().tasks.checkpointer.is_file_synced() {
@@ -167,7 +167,7 @@ async fn open<E: Env>(shared: &Shared<E>) -> io::Result<FileOf<E>> {
     }
     // One that was found may lie in a cache that a killed process filled.
     file.sync().await?;
-    shared.disk().sync_dir(&shared.dir).await?;
+    disk.sync_dir(&shared.dir).await?;
     shared.state.borrow_mut().tasks.checkpointer.mark_file_synced();
     Ok(file)
 }

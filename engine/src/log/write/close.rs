@@ -22,6 +22,11 @@ pub(crate) async fn close<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
     seal_last(shared).await.map_err(|error| fail(shared, &error))
 }
 
+/// As [`close`], but it leaves the active segment as a crash would, for a caller that truncates it.
+pub(crate) async fn close_unsealed<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
+    if refuse_appends(shared) { drain(shared).await } else { Ok(()) }
+}
+
 /// As [`close`], but the active segment stays unsealed if startup then has little to read. It is as
 /// durable, and the checkpoint still tells startup where the log ends.
 pub(crate) async fn close_quickly<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
@@ -96,11 +101,15 @@ async fn drain<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
     flush::request(shared);
     // A flush would do this, but none comes if the segment after a roll found no space.
     seal::start(shared);
+    // Its jobs stop waiting for their turns.
+    shared.changed.notify();
     shared
         .changed
         .wait_for(|| {
             let state = shared.state.borrow();
-            let busy = state.is_writing_segments() || state.tasks.cleaner.is_running();
+            let busy = state.is_writing_segments()
+                || state.tasks.cleaner.is_running()
+                || state.is_journaled_without_file();
             // Batches that found no space were not acknowledged.
             let writable_end = if state.tasks.out_of_space.is_active() {
                 state.writer.end()

@@ -125,7 +125,8 @@ pub(super) async fn claim_name<E: Env>(shared: &Shared<E>, base: Offset) -> io::
     assert!(shared.state.borrow().tasks.preallocator.is_extending(base), "it is being created");
     let is_first_attempt = shared.state.borrow_mut().tasks.preallocator.claim_name(base);
     let path = path_of(shared, base);
-    if is_first_attempt && shared.disk().file_length(&path).await.is_ok_and(|bytes| bytes > 0) {
+    let disk = shared.volume.disk_for_commits();
+    if is_first_attempt && disk.file_length(&path).await.is_ok_and(|bytes| bytes > 0) {
         let text = format!("{} already exists, and is not from this log", path.display());
         return Err(io::Error::new(io::ErrorKind::AlreadyExists, text));
     }

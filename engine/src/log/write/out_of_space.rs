@@ -77,8 +77,9 @@ async fn retry<E: Env>(shared: Rc<Shared<E>>) {
 /// The segment that is to be written next, if the log is out of space.
 fn waiting_segment<E: Env>(shared: &Shared<E>) -> Option<Offset> {
     let state = shared.state.borrow();
-    if state.status.has_failed() || !state.status.is_open() || !state.tasks.out_of_space.is_active()
-    {
+    // Acknowledged records need their file also while the log closes.
+    let is_wanted = state.status.is_open() || state.is_journaled_without_file();
+    if state.status.has_failed() || !is_wanted || !state.tasks.out_of_space.is_active() {
         return None;
     }
     state

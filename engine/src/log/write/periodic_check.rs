@@ -7,15 +7,19 @@ use std::{
     time::Duration,
 };
 
-use super::{checkpoint, displaced, flush, journal, recovery_point};
+use super::{checkpoint, displaced, flush, journal, next_file, recovery_point};
 use crate::{
     error::Error,
     io::Env,
     limits::{
-        DURABLE_RECORD_BYTES, DURABLE_RECORD_SYNC_BYTES, PERIODIC_CHECK_INTERVAL_MS,
-        PERIODIC_CHECK_PAUSE, PERIODIC_CHECK_SYNCS_PER_ROUND,
+        DURABLE_RECORD_BYTES, DURABLE_RECORD_SYNC_BYTES, PERIODIC_CHECK_BYTES_PER_SYNC,
+        PERIODIC_CHECK_INTERVAL_MS, PERIODIC_CHECK_PAUSE, PERIODIC_CHECK_SYNCS_MAX,
+        PERIODIC_CHECK_SYNCS_PER_ROUND,
     },
-    log::state::{Shared, State, volume::Volume},
+    log::{
+        format::in_memory,
+        state::{Shared, State, volume::Volume},
+    },
 };
 
 /// What is to be written.
@@ -46,12 +50,17 @@ pub(crate) fn enqueue<E: Env>(shared: &Rc<Shared<E>>) {
 
 async fn run<E: Env>(volume: Volume<E>) {
     let (env, queue) = (volume.env(), volume.periodic_checks());
+    let appended = || volume.disk().metering().writes().appended_bytes.get();
+    let mut appended_bytes = appended();
     loop {
         env.sleep(Duration::from_millis(PERIODIC_CHECK_INTERVAL_MS)).await;
         let mut logs = queue.begin_round();
         displaced::check_volume(&volume, logs.make_contiguous()).await;
         let (mut waiting, mut served) = (Vec::new(), Vec::new());
-        let mut syncs_left = PERIODIC_CHECK_SYNCS_PER_ROUND;
+        let new_bytes = appended() - std::mem::replace(&mut appended_bytes, appended());
+        let earned = in_memory(new_bytes / PERIODIC_CHECK_BYTES_PER_SYNC);
+        let (least, most) = (PERIODIC_CHECK_SYNCS_PER_ROUND, PERIODIC_CHECK_SYNCS_MAX);
+        let mut syncs_left = earned.clamp(least, most);
         for log in logs.iter().filter_map(Weak::upgrade) {
             match check(&log, &mut syncs_left).await {
                 Next::Never => {}
@@ -73,6 +82,7 @@ async fn check<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut usize) -> Next {
     if has_rested {
         journal::write_soon(shared);
     }
+    next_file::start_if_near(shared);
     let is_idle = flush_if_idle(shared);
     let wants_point = recovery_point::is_due(&shared.state.borrow(), is_idle);
     let may_begin = || *syncs_left > 0 && recovery_point::may_begin(&shared.state.borrow());

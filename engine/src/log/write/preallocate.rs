@@ -11,17 +11,20 @@
 
 use std::{io, ops::Range, rc::Rc};
 
-use super::{checkpoint, displaced, out_of_space, pieces, recycle, seal};
+use super::{checkpoint, displaced, next_file, out_of_space, pieces, recycle, seal};
 use crate::{
     error::Error,
-    io::{Disk, DiskFile, Env, OpenMode, health::SpaceClaim, scheduler::IoClass},
+    io::{Disk, DiskFile, Env, FlushScope, OpenMode, health::SpaceClaim, scheduler::IoClass},
     limits::{ALLOCATE_FROM_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_RESERVE_TIMES},
     log::{
         format::names::{LOG_SUFFIX, file_name},
         state::{
-            FileOf, Shared,
+            FileOf, Shared, State,
             tasks::{journaled::JournalKind, preallocator::Need},
-            volume::clock_guard::monotonic_ms,
+            volume::{
+                clock_guard::monotonic_ms,
+                housekeeping::{Priority, Turn},
+            },
         },
     },
     types::Offset,
@@ -50,6 +53,11 @@ pub(crate) fn start<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
     start_for(shared, base, Wanted::Now);
 }
 
+/// Gives the segment at `base` its file before a write needs it.
+pub(super) fn start_ahead_in<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
+    start_for(shared, base, Wanted::Ahead);
+}
+
 /// At normal priority: it is little work but much waiting, and at low shares a busy shard would
 /// run into its end.
 fn start_for<E: Env>(shared: &Rc<Shared<E>>, base: Offset, wanted: Wanted) {
@@ -71,6 +79,13 @@ pub(crate) fn start_ahead<E: Env>(shared: &Rc<Shared<E>>) {
         let base = shared.state.borrow_mut().active().base;
         start_for(shared, base, Wanted::Ahead);
     }
+    if is_in_last_step(&shared.state.borrow()) {
+        next_file::start_if_near(shared);
+    }
+}
+
+fn is_in_last_step<E: Env>(state: &State<E>) -> bool {
+    state.last_segment().preallocated >= state.settings.segment_bytes
 }
 
 /// How soon the active segment needs more space.
@@ -88,10 +103,14 @@ pub(crate) fn need<E: Env>(shared: &Shared<E>) -> Need {
 async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
     let has_file = || shared.state.borrow_mut().segment(base).is_some_and(|it| it.file.is_some());
     let had_file = has_file();
-    match extend(&shared, base).await {
+    let turn = if had_file { None } else { Turn::take(&shared, priority_of_new_file).await };
+    match if had_file { extend(&shared, base).await } else { create(&shared, base).await } {
         Ok(()) => {
-            if !had_file && has_file() && shared.volume.interruption().is_some() {
-                record_new_segment(&shared, base).await;
+            if !had_file && has_file() {
+                if shared.volume.interruption().is_some() {
+                    record_new_segment(&shared, base).await;
+                }
+                shared.state.borrow_mut().tasks.next_file.forget();
             }
             out_of_space::end(&shared);
         }
@@ -101,8 +120,35 @@ async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
         },
         Err(error) => shared.fail_io("preallocate segment space", &error),
     }
+    drop(turn);
     shared.state.borrow_mut().tasks.preallocator.stop();
     shared.changed.notify();
+}
+
+/// A prepared file is renamed in its turn, unless an acknowledgement or a close waits for it.
+fn priority_of_new_file<E: Env>(state: &State<E>) -> Option<Priority> {
+    let may_wait = state.tasks.next_file.prepared().is_some()
+        && state.writer.class() == IoClass::SegmentWrite
+        && !state.tasks.flusher.is_required()
+        && !state.status.has_ended();
+    may_wait.then_some(Priority::High)
+}
+
+/// Gives the segment at `base` a recycled file, the prepared one or a new one.
+async fn create<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> {
+    seal::caught_up(shared, base).await;
+    let is_settled = || (!shared.state.borrow().tasks.next_file.is_creating()).then_some(());
+    shared.changed.wait_for(is_settled).await;
+    if shared.state.borrow().status.has_failed() {
+        return Ok(());
+    }
+    displaced::claim_name(shared, base).await?;
+    if recycle::reuse(shared, base).await? {
+        next_file::remove_unused(shared).await;
+    } else if !next_file::adopt(shared, base).await? {
+        extend(shared, base).await?;
+    }
+    Ok(())
 }
 
 /// Names a replica's new segment in its `durable-end` file. Its space is withheld until then, so
@@ -126,32 +172,20 @@ async fn record_new_segment<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
 
 async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> {
     let Some(plan) = plan(shared, base) else { return Ok(()) };
+    let disk = shared.volume.disk_for_commits();
     let (file, made) = match plan.file {
         Some(file) => (file, false),
         None => {
-            seal::caught_up(shared, base).await;
-            displaced::claim_name(shared, base).await?;
-            if recycle::reuse(shared, base).await? {
-                return Ok(());
-            }
             // A directory with a segment but no durable-end record would be taken for Kafka's.
             checkpoint::write_if_none(shared).await?;
             let path = shared.dir.join(file_name(base, LOG_SUFFIX));
-            (Rc::new(shared.disk().open(&path, OpenMode::Write).await?), true)
+            (Rc::new(disk.open(&path, OpenMode::Write).await?), true)
         }
     };
-    assert!(plan.length > 0, "a step prepares something");
-    assert!(plan.from.is_multiple_of(ALIGNMENT), "zeros are written directly");
-    let _claim = claim_space(shared, plan.length).await?;
-    let allocates = plan.may_be_reserved || plan.length >= ALLOCATE_FROM_BYTES;
-    let is_reserved =
-        allocates && file.allocate(plan.from, plan.length).await? && plan.may_be_reserved;
-    if !is_reserved {
-        write_zeros(shared, &file, plan.from..plan.from + plan.length).await?;
-    }
-    file.sync().await?;
+    let range = plan.from..plan.from + plan.length;
+    let is_reserved = provide(shared, &file, range, plan.may_be_reserved).await?;
     if made {
-        shared.disk().sync_dir(&shared.dir).await?;
+        disk.sync_dir(&shared.dir).await?;
     }
     let mut state = shared.state.borrow_mut();
     if let Some(segment) = state.segment(base) {
@@ -165,6 +199,26 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
         }
     }
     Ok(())
+}
+
+/// Gives `file` durable space. Returns whether that is only reserved, and not zero-filled.
+pub(super) async fn provide<E: Env>(
+    shared: &Shared<E>,
+    file: &FileOf<E>,
+    range: Range<u64>,
+    may_be_reserved: bool,
+) -> io::Result<bool> {
+    assert!(!range.is_empty(), "a step prepares something");
+    assert!(range.start.is_multiple_of(ALIGNMENT), "zeros are written directly");
+    let length = range.end - range.start;
+    let _claim = claim_space(shared, length).await?;
+    let allocates = may_be_reserved || length >= ALLOCATE_FROM_BYTES;
+    let is_reserved = allocates && file.allocate(range.start, length).await? && may_be_reserved;
+    if !is_reserved {
+        write_zeros(shared, file, range).await?;
+    }
+    file.sync().await?;
+    Ok(is_reserved)
 }
 
 /// Writes in pieces that wait for the device's scheduler, unless a light commit needs the space.
@@ -201,7 +255,7 @@ async fn claim_space<E: Env>(shared: &Shared<E>, bytes: u64) -> io::Result<Optio
         return Ok(None);
     }
     let (claim, claimed_bytes) = shared.volume.health().claim(bytes);
-    let space = shared.disk().space(&shared.dir).await?;
+    let space = shared.volume.disk_for_commits().space(&shared.dir).await?;
     let is_expiring = shared.state.borrow().tasks.retention.is_overdue();
     let headroom_bytes = space.headroom_bytes() / if is_expiring { 4 } else { 1 };
     if space.usable_bytes < claimed_bytes + headroom_bytes {
@@ -219,8 +273,9 @@ fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
     let usage = state.tasks.preallocator.take_usage(end, monotonic_ms(&shared.env));
     // With a journal, small appends cause no flushes of their own, whatever they did before.
     let journal = shared.volume.journal(JournalKind::of(&state.settings));
-    let bytes_per_flush =
-        usage.bytes_per_flush.max(journal.bytes_per_log() * JOURNAL_RESERVE_TIMES);
+    let is_synced_anyway = shared.disk().flush_scope() == FlushScope::File;
+    let times = if is_synced_anyway { JOURNAL_RESERVE_TIMES } else { 1 };
+    let bytes_per_flush = usage.bytes_per_flush.max(journal.bytes_per_log() * times);
     let may_be_reserved = bytes_per_flush >= state.settings.reserve_from_bytes_per_flush;
     let has_space = !state.tasks.out_of_space.is_active();
     let fills_new_file = !may_be_reserved && state.segment(base)?.file.is_none();

@@ -139,7 +139,7 @@ async fn rename<E: Env>(
     guard: RecycleGuard,
     base: Offset,
 ) -> io::Result<Option<FileOf<E>>> {
-    let (disk, dir) = (shared.disk(), &shared.dir);
+    let (disk, dir) = (shared.volume.disk_for_commits(), &shared.dir);
     let old = dir.join(file_name(spare.base, LOG_SUFFIX) + DELETED_SUFFIX);
     // An operator may have removed or emptied the file to free space, or a backup may share its
     // blocks.

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use super::{
     append::{self, AppendError, Source},
     checkpoint, displaced, flush,
+    roll::{self, Roll},
 };
 use crate::{
     batch::Header,
@@ -42,7 +43,7 @@ fn append_from<E: Env>(
         return Err(AppendError::Failed(error));
     }
     displaced::check_idle(shared, now_ms).map_err(AppendError::Failed)?;
-    if admit(&mut shared.state.borrow_mut(), header, now_ms)? == Admission::AfterFlush {
+    if admit(shared, &shared.state.borrow(), header, now_ms)? == Admission::AfterFlush {
         flush::request(shared);
         return Err(AppendError::Busy);
     }
@@ -83,7 +84,8 @@ enum Admission {
 }
 
 fn admit<E: Env>(
-    state: &mut State<E>,
+    shared: &Shared<E>,
+    state: &State<E>,
     header: &Header,
     now_ms: i64,
 ) -> std::result::Result<Admission, AppendError> {
@@ -104,9 +106,8 @@ fn admit<E: Env>(
         );
         return Err(AppendError::Failed(Error::new(Kind::Invalid, text)));
     }
-    // Where gaps are legal, recovery would take the lost end of the previous segment for one.
-    let is_exposed = end <= state.dense_from && state.offsets.durable_end() < end;
-    let must_wait = is_exposed && append::is_roll_due(state, header, now_ms);
+    let must_wait =
+        roll::needs_flush(state) && roll::check(shared, state, header, now_ms) == Roll::Now;
     Ok(if must_wait { Admission::AfterFlush } else { Admission::Now })
 }
 

@@ -2,10 +2,10 @@
 //! recovery need not scan it. A clean shutdown also seals the active segment, which is reopened at
 //! startup.
 //!
-//! The order is: batches durable, file length synced, leader epochs, producer snapshot, indexes,
-//! seal record. The record thus vouches for all the others. It is valid only while the file has
-//! exactly the recorded length, and preallocation changes that length durably before any further
-//! append.
+//! The order is: batches durable, file length synced, the leader epochs with the producer snapshot
+//! and the indexes, seal record. The record thus vouches for all the others. It is valid only while
+//! the file has exactly the recorded length, and preallocation changes that length durably before
+//! any further append.
 
 use std::{io, rc::Rc};
 
@@ -27,7 +27,13 @@ use crate::{
             snapshot,
         },
         producers::Producers,
-        state::{FileOf, Shared, State, volume::reclaim::ReclaimPermit},
+        state::{
+            FileOf, Shared, State,
+            volume::{
+                housekeeping::{Priority, Turn},
+                reclaim::ReclaimPermit,
+            },
+        },
     },
     types::Offset,
 };
@@ -84,7 +90,7 @@ async fn seal_complete<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
         if shared.state.borrow().status.has_failed() {
             return Ok(());
         }
-        seal(shared, base).await?;
+        let _turn = seal(shared, base).await?;
         shared.state.borrow_mut().tasks.sealer.set_sealed_below(base);
         shared.changed.notify();
         checkpoint::write(shared).await?;
@@ -127,13 +133,23 @@ struct Work<F> {
     older_snapshot: Option<Offset>,
 }
 
-/// Seals the segment at `base`, all of whose bytes are durable.
-pub(crate) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> {
+/// A seal waits for its turn, unless the log closes, needs space or rolls faster than it seals.
+fn priority<E: Env>(shared: &Shared<E>, state: &State<E>, base: Offset) -> Option<Priority> {
+    let is_behind = state.segments.iter().rev().nth(1).is_some_and(|rolled| rolled.base > base);
+    let is_urgent = is_behind || state.status.has_ended() || shared.volume.is_out_of_space();
+    (!is_urgent).then_some(Priority::Normal)
+}
+
+/// Seals the segment at `base`, all of whose bytes are durable. Returns its turn, if it took one.
+pub(crate) async fn seal<E: Env>(
+    shared: &Shared<E>,
+    base: Offset,
+) -> io::Result<Option<Turn<'_, E>>> {
     shared
         .changed
         .wait_for(|| (!shared.state.borrow().tasks.preallocator.is_extending(base)).then_some(()))
         .await;
-    let Some(work) = begin(&mut shared.state.borrow_mut(), base) else { return Ok(()) };
+    let Some(work) = begin(&mut shared.state.borrow_mut(), base) else { return Ok(None) };
     let (disk, record) = (shared.disk(), &work.record);
     let path = |offset, suffix| shared.dir.join(file_name(offset, suffix));
     let file = match work.file {
@@ -141,7 +157,12 @@ pub(crate) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
         // Found complete at the start.
         None => Rc::new(disk.open(&path(base, LOG_SUFFIX), OpenMode::WriteExisting).await?),
     };
-    trim(shared, &file, record.size).await?;
+    shrink(shared, &file, record.size).await?;
+    let turn = Turn::take(shared, |state| priority(shared, state, base)).await;
+    if shared.state.borrow().status.is_deleted() {
+        return Ok(turn);
+    }
+    file.set_length(record.size).await?;
     file.sync().await?;
     // Durable with the first of the files below, and so before the record.
     ignore_missing(disk.remove_file(&path(base, RECYCLE_GUARD_SUFFIX)).await)?;
@@ -150,27 +171,28 @@ pub(crate) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
     if is_rolled {
         ignore_missing(disk.remove_file(&path(base, RECOVERY_POINT_SUFFIX)).await)?;
     }
-    write_epochs(shared).await?;
+    let (epochs, mut others) = (shared.state.borrow().epochs.unsaved_text(), Vec::new());
+    others.extend(epochs.clone().map(|text| (leader_epochs::FILE_NAME.to_owned(), text.into())));
     if let Some(producers) = work.producers {
         let bytes = snapshot_of(&shared.env, producers, record.end).await;
-        disk.write_file(&path(record.end, PRODUCERS_SUFFIX), &bytes).await?;
+        others.push((file_name(record.end, PRODUCERS_SUFFIX), bytes));
     }
-    seal_record::write_files(disk, &shared.dir, "", &work.indexes, record).await?;
+    seal_record::write_files_with(disk, &shared.dir, "", &work.indexes, record, others).await?;
+    epochs.inspect(|text| shared.state.borrow_mut().epochs.saved(text));
     finish(shared, base, *record);
     if let Some(older) = work.older_snapshot {
         let _may_be_gone = disk.remove_file(&path(older, PRODUCERS_SUFFIX)).await;
     }
-    Ok(())
+    Ok(turn)
 }
 
-/// Frees what lies behind a segment's `size_bytes`: space that was preallocated, or a recycled
-/// file's.
-async fn trim<E: Env>(shared: &Shared<E>, file: &FileOf<E>, size_bytes: u64) -> io::Result<()> {
+/// Frees most of what lies behind a segment's `size_bytes`: space that was preallocated, or a
+/// recycled file's.
+async fn shrink<E: Env>(shared: &Shared<E>, file: &FileOf<E>, size_bytes: u64) -> io::Result<()> {
     // A task that closes the log waits for this, so the throttle is lifted then.
     let has_ended = || shared.state.borrow().status.has_ended();
     let mut permit = ReclaimPermit::without_queueing(&shared.volume).hurried_when(&has_ended);
-    permit.shrink(file, size_bytes, || true).await?;
-    file.set_length(size_bytes).await
+    permit.shrink(file, size_bytes, || true).await.map(drop)
 }
 
 /// Brings the file of the leader epochs up to date.

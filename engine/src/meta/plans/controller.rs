@@ -181,6 +181,29 @@ impl<'a> Decisions<'a> {
         self.change(id, state);
     }
 
+    /// Replaces a leader that has asked for it, and takes it out of the ISR in the same step. At
+    /// least two replicas and the minimum must remain.
+    pub(crate) fn hand_over(
+        &mut self,
+        id: TopicPartition,
+        leader: NodeId,
+        partition_epoch: i32,
+        successor: NodeId,
+    ) {
+        let Some((mut state, min_isr)) = self.current(id) else { return };
+        let others = state.isr.iter().copied().filter(|it| *it != leader && self.can_lead(*it));
+        let others: Replicas = others.collect();
+        if (state.leader, state.partition_epoch) == (leader, partition_epoch)
+            && others.contains(&successor)
+            && others.len() >= min_isr.max(2)
+        {
+            state.isr.retain(|node| *node != leader);
+            state.leader = successor;
+            state.leader_epoch.0 += 1;
+            self.change(id, state);
+        }
+    }
+
     /// A replica may lack committed records (rule 6). The new leader epoch voids all that it has
     /// acknowledged. The last electable replica stays so, unless its log is missing or an old copy.
     /// It is then `Standing::Awaited`.

@@ -15,12 +15,14 @@ use std::{
     sync::Arc,
 };
 
+use futures_util::future::join_all;
+
 use crate::{
     error::{Kind, Result},
     io::{Env, race},
     limits::{
-        CREATED_AT_ONCE, HEARTBEAT_INTERVAL, OPENED_AT_ONCE, OPENING_BUFFER_BYTES,
-        REPLICAS_PER_TURN, SHARED_SYNC_FROM_PARTITIONS,
+        CREATED_AT_ONCE, HEARTBEAT_INTERVAL, LOGS_LEAVING_AT_ONCE, OPENED_AT_ONCE,
+        OPENING_BUFFER_BYTES, REPLICAS_PER_TURN, SHARED_SYNC_FROM_PARTITIONS,
     },
     log::Log,
     meta::{Image, Topic},
@@ -208,9 +210,13 @@ impl<E: Env> Shard<E> {
     async fn retire(&self, topic: &Topic) {
         let next_producer_id = self.image().next_producer_id();
         self.inner.partitions.deleted_topics().note(topic.name.clone(), next_producer_id);
-        for partition in self.owned(topic) {
-            self.give_up(topic, partition).await;
-            self.repairer().repair_all().await;
+        for some in Vec::from_iter(self.owned(topic)).chunks(LOGS_LEAVING_AT_ONCE) {
+            let logs = some.iter().filter_map(|id| self.find(*id)).map(|it| it.log());
+            join_all(logs.map(|log| async move { log.leave_journals().await })).await;
+            for partition in some {
+                self.give_up(topic, *partition).await;
+                self.repairer().repair_all().await;
+            }
         }
     }
 
@@ -280,6 +286,7 @@ impl<E: Env> Shard<E> {
     async fn reconfigure(&self, topic: &Topic, visited: &mut usize) -> Vec<TopicPartition> {
         let mut unopened = Vec::new();
         let owned: Vec<_> = self.owned(topic).collect();
+        let jitter_ms = self.image().config().segment_jitter_ms(&topic.overrides);
         for partition in owned {
             *visited += 1;
             if visited.is_multiple_of(REPLICAS_PER_TURN) {
@@ -299,6 +306,7 @@ impl<E: Env> Shard<E> {
                 if let Some(state) = topic.partition(partition.partition) {
                     found.raise_epoch_if_alone(state.leader_epoch);
                 }
+                found.log().set_roll_jitter(jitter_ms);
                 if let Err(error) =
                     found.log().set_settings(settings::in_force(&self.inner.context, topic))
                 {
@@ -337,6 +345,9 @@ impl<E: Env> Shard<E> {
             self.forget_share_offsets_from(partition, end).await;
         }
         self.inner.partitions.halt_if_closed().await;
+        if end == Offset(0) && !self.is_starting() {
+            log.prepare_first_file();
+        }
         let index = usize::try_from(partition.partition.0).unwrap_or(usize::MAX);
         let epoch = topic.partitions.get(index).map(|state| state.leader_epoch).unwrap_or_default();
         let role = if self.inner.replicator.get().is_some() { Role::Idle } else { Role::Alone };
@@ -368,6 +379,7 @@ impl<E: Env> Shard<E> {
             settings::in_force(&self.inner.context, topic),
         )
         .await?;
+        log.set_roll_jitter(self.image().config().segment_jitter_ms(&topic.overrides));
         let mut recovered = self.inner.recovered.get();
         recovered += Recovered::of(&report);
         self.inner.recovered.set(recovered);

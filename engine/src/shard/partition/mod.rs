@@ -75,6 +75,8 @@ pub(in crate::shard) struct Partition<E: Env> {
     /// The index of its log directory.
     directory: Cell<usize>,
     pub(in crate::shard) append_pause: AppendPause,
+    /// The monotonic time until which this leader appends nothing, because its epoch is ending.
+    held_until_ns: Cell<Option<u64>>,
     epoch: Cell<LeaderEpoch>,
     role: RefCell<Role>,
     /// Whether the next replication tick checks it.
@@ -123,6 +125,7 @@ impl<E: Env> Partition<E> {
             log: RefCell::new(Rc::new(log)),
             directory: Cell::new(directory),
             append_pause: AppendPause::default(),
+            held_until_ns: Cell::new(None),
             epoch: Cell::new(epoch),
             role: RefCell::new(role),
             is_active: Cell::new(false),
@@ -284,7 +287,7 @@ impl<E: Env> Partition<E> {
             self.refuse(wanted, failure);
             return None;
         }
-        if self.append_pause.is_on() {
+        if self.append_pause.is_on() || self.holds_appends() {
             return Some(wanted);
         }
         let refusal = match wanted.purpose.as_deref() {

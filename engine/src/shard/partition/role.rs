@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::Partition;
+use super::{Partition, Wanted, reply::ProduceReply};
 use crate::{
     io::{Env, link::Link},
     log::LogOffsets,
@@ -84,6 +84,7 @@ impl<E: Env> Partition<E> {
             }
         }
         self.epoch.set(epoch);
+        self.held_until_ns.set(None);
         if !keeps_limit {
             self.log().set_commit_limit(Offset(0));
         }
@@ -92,6 +93,39 @@ impl<E: Env> Partition<E> {
         self.update_leader(|_, _| ());
         // A tiered partition gets a new task for the new epoch.
         self.tier().remote();
+    }
+
+    /// Leads in a new epoch. If it has led before, the batches that wait for their append are kept,
+    /// unless one of them depends on the old epoch.
+    pub(in crate::shard) fn lead(&self, leader: Leader, epoch: LeaderEpoch) {
+        let is_plain =
+            |it: &Wanted| it.purpose.is_none() && !matches!(it.reply, ProduceReply::Then(_));
+        let may_keep = self.leads() && self.stalled.borrow().iter().all(|(it, _)| is_plain(it));
+        let mut kept = if may_keep { self.stalled.take() } else { Default::default() };
+        self.set_role(Role::Leader(Box::new(leader), Vec::new()), epoch);
+        if let Some((_, oldest)) = kept.front() {
+            self.table.stalls().retry_later(self.id, oldest);
+            kept.extend(self.stalled.take());
+            self.stalled.replace(kept);
+        }
+    }
+
+    /// Lets new batches wait until its role changes, or until the monotonic time `until_ns`.
+    pub(in crate::shard) fn hold_appends(&self, until_ns: u64) {
+        assert!(self.is_replicated() && self.leads(), "only a leader in a cluster drains");
+        self.held_until_ns.set(Some(until_ns));
+    }
+
+    pub(super) fn holds_appends(&self) -> bool {
+        self.held_until_ns.get().is_some_and(|it| self.context().env().monotonic_ns() < it)
+    }
+
+    /// Whether it holds new batches, and may still commit earlier ones.
+    pub(in crate::shard) fn is_draining(&self) -> bool {
+        let offsets = self.log().offsets();
+        self.holds_appends()
+            && offsets.high_watermark() < offsets.log_end()
+            && self.ask_leader(Leader::has_min_isr) == Some(true)
     }
 
     /// Has a leader's followers adopt the start that its retention set while it was a follower.

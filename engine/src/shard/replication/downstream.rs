@@ -19,7 +19,7 @@ use std::{
 use super::{
     calls::{Incoming, Response},
     feed::{Feed, Urgency},
-    hosted,
+    hosted, impairments,
     missing_start::lacked_by_both,
     role_updates::refresh_role,
     window::{Charge, Pending, Reserve},
@@ -52,7 +52,7 @@ use crate::{
         sync::signal::Signal,
         values::produce::Permit,
     },
-    types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition},
+    types::{Impairment, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition},
 };
 
 /// The feeds of one urgency.
@@ -246,6 +246,17 @@ impl<E: Env> Downstream<E> {
                 return self.serve_call(call, bytes as usize, payload);
             }
             ToLeader::Credit { bytes } => self.take_credit(bytes as usize),
+            ToLeader::Impaired { node, .. } if !self.link.may_be(node) => return false,
+            ToLeader::Impaired { topic, partition, node, is_stalled } => {
+                let (topic, partition) = (TopicId(topic), PartitionIndex(partition));
+                let it = if is_stalled { Impairment::Stalled } else { Impairment::Slow };
+                impairments::note(
+                    &self.shard,
+                    TopicPartition { topic, partition },
+                    NodeId(node),
+                    it,
+                );
+            }
         }
         true
     }

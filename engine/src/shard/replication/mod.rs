@@ -8,6 +8,8 @@
 //! - `window`: how many bytes may be on their way to a follower and to its disk.
 //! - `calls`: requests about transactions, which use the same links.
 //! - `throttles`: the rates at which followers that are not in sync are fed.
+//! - `drains`: leaders that commit what they have appended, because their epochs are about to end.
+//! - `impairments`: replicas on slow, full or hung disks, which leave their ISRs.
 //! - `faults`: replicas that must not be elected, until the controller knows.
 //! - `vitals`: the signs by which the control thread sees that this shard makes progress.
 //! - `missing_start`: replicas whose oldest segments were removed by hand.
@@ -24,8 +26,10 @@
 mod calls;
 mod copy_limits;
 mod downstream;
+pub(super) mod drains;
 pub(super) mod faults;
 mod feed;
+mod impairments;
 mod log_reports;
 mod missing_start;
 mod proofs;
@@ -170,6 +174,7 @@ pub(super) struct Replicator<E: Env> {
     upstreams: RefCell<BTreeMap<LeaderShard, Rc<Upstream<E>>>>,
     downstreams: RefCell<Vec<Rc<Downstream<E>>>>,
     pace: RefCell<Pace>,
+    impaired: impairments::Reports,
     last_session: Cell<u64>,
     faults: Rc<Faults<E>>,
     log_reports: LogReports,
@@ -209,6 +214,7 @@ impl<E: Env> Replicator<E> {
             upstreams: RefCell::default(),
             downstreams: RefCell::default(),
             pace: RefCell::default(),
+            impaired: impairments::Reports::default(),
             last_session: Cell::new(0),
             faults,
             log_reports: LogReports::default(),
@@ -375,7 +381,9 @@ impl<E: Env> Shard<E> {
                 self.inner.context.set_expiry_floor(floor);
             }
             // These states concern every replica, and other threads can begin them.
+            let is_impaired = |at| impairments::of_directory(&self, at).is_some();
             if self.is_sick()
+                || (0..self.log_directories().len()).any(is_impaired)
                 || self.log_directories().iter().any(|it| it.volume.health().is_failed())
             {
                 self.inner.partitions.all().iter().for_each(|it| it.mark_active());

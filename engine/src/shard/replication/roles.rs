@@ -61,7 +61,7 @@ impl<E: Env> Shard<E> {
             let assignment = assignment(image, id, state);
             if !is_same_epoch || partition.update_leader(|it, _| it.assign(&assignment)).is_none() {
                 let leader = Leader::new(partition.log().offsets().log_end(), &assignment);
-                partition.set_role(Role::Leader(Box::new(leader), Vec::new()), epoch);
+                partition.lead(leader, epoch);
             }
             return self.start_coordinator(partition);
         }

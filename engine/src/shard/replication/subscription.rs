@@ -12,7 +12,8 @@ use std::{
 };
 
 use super::{
-    missing_start::compare_with_leader, repair::RepairKind, upstream::Upstream, window::CatchUpGoal,
+    impairments, missing_start::compare_with_leader, repair::RepairKind, upstream::Upstream,
+    window::CatchUpGoal,
 };
 use crate::{
     batch::{HEADER_BYTES, Header},
@@ -21,7 +22,7 @@ use crate::{
         Env,
         buf::{Chain, TailBuf},
     },
-    limits::FULL_FOLLOWER_POLL,
+    limits::{FULL_FOLLOWER_POLL, IMPAIRMENT_REPORT_NS},
     log::AppendError,
     peer::replication::{Subscribe, ToFollower, ToLeader},
     planted::{AnyBug, is_planted},
@@ -30,7 +31,7 @@ use crate::{
         Shard,
         partition::{Partition, role::Inflow},
     },
-    types::{LeaderEpoch, Offset},
+    types::{Impairment, LeaderEpoch, Offset},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +63,8 @@ pub(super) struct Subscription<E: Env> {
     leader_since: Cell<Option<LeaderEpoch>>,
     /// The log start that is durable, while a higher one is being stored.
     stored_start: Cell<Option<Offset>>,
+    /// The state of the disk that was reported last, and when.
+    impairment: Cell<Option<(Impairment, u64)>>,
     is_queued: Cell<bool>,
     goal: CatchUpGoal,
 }
@@ -85,6 +88,7 @@ impl<E: Env> Subscription<E> {
             leader_start: Cell::default(),
             leader_since: Cell::new(None),
             stored_start: Cell::new(None),
+            impairment: Cell::new(None),
             is_queued: Cell::new(false),
             goal: CatchUpGoal::default(),
         });
@@ -139,6 +143,24 @@ impl<E: Env> Subscription<E> {
             subscription.partition().inspect(|partition| partition.resign());
         });
         Some(ToLeader::Unsubscribe { session: self.session })
+    }
+
+    /// The message that the log is on an impaired disk, if it is due. It precedes each request.
+    pub(super) fn impairment_report(&self, shard: &Shard<E>) -> Option<ToLeader> {
+        let partition = self.partition()?;
+        let impairment = impairments::of_directory(shard, partition.directory())?;
+        let now_ns = shard.env().monotonic_ns();
+        let is_known = |(it, ns)| it == impairment && now_ns < ns + IMPAIRMENT_REPORT_NS;
+        if self.phase.get() != Phase::New && self.impairment.get().is_some_and(is_known) {
+            return None;
+        }
+        self.impairment.set(Some((impairment, now_ns)));
+        Some(ToLeader::Impaired {
+            topic: partition.id.topic.0,
+            partition: partition.id.partition.0,
+            node: shard.image().node_id().0,
+            is_stalled: impairment == Impairment::Stalled,
+        })
     }
 
     /// Appends what waits, and returns what the leader is to be told.

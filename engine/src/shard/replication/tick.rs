@@ -2,16 +2,17 @@
 
 use std::rc::Rc;
 
-use super::{ControllerRequests, TableChanges, role_updates::refresh_role};
+use super::{ControllerRequests, TableChanges, impairments, role_updates::refresh_role};
 use crate::{
     io::Env,
     limits::{COPY_PAUSE_MAX_MS, CUT_OFF_LAG_MS, REPLICAS_PER_TURN},
     peer::control::PartitionAction,
-    replica::LagLimits,
+    replica::{LagLimits, Leader},
     shard::{
         Shard,
         partition::{Partition, events::FaultKind, role::Outflow},
     },
+    types::NodeId,
 };
 
 /// One check, and what it has found so far.
@@ -34,6 +35,7 @@ pub(super) async fn run<E: Env>(shard: &Shard<E>, elapsed_ms: u64) {
         copy_pause_ms: COPY_PAUSE_MAX_MS,
     };
     replicator.pace.borrow_mut().tick(elapsed_ms, limits.any_ms);
+    replicator.impaired.tick(elapsed_ms);
     let mut tick = Tick { elapsed_ms, limits, lag_ms: 0, requests: ControllerRequests::default() };
     let (active, mut without_role) = (shard.inner.partitions.active().take(), Vec::new());
     replicator.vitals.tick();
@@ -65,14 +67,18 @@ impl Tick {
         if partition.leads() && shard.is_sick() {
             partition.resign();
         }
+        let impairment = impairments::of_directory(shard, partition.directory());
         match partition.subscription() {
             None if !partition.leads() => shard.update_role(partition, &replicator.image()),
-            Some(subscription) if subscription.is_stalled() => subscription.wake(),
+            Some(subscription) if subscription.is_stalled() || impairment.is_some() => {
+                subscription.wake()
+            }
             _ => {}
         }
         let offsets = partition.log().offsets();
         let proposal = partition.update_leader(|leader, feeds| {
             let (committed, ack_end) = (offsets.high_watermark(), offsets.ack_end());
+            leader.set_impairments(impairment, |node| replicator.impaired.get(partition.id, node));
             let pace = &mut replicator.pace.borrow_mut();
             let proposal = leader.tick(elapsed_ms, committed, ack_end, limits, pace).cloned();
             self.lag_ms = leader.longest_lag_ms().max(self.lag_ms);
@@ -94,6 +100,11 @@ impl Tick {
             let isr = proposal.followers.iter().map(|(node, it)| (node.0, *it)).collect();
             let partition_epoch = proposal.partition_epoch;
             self.requests.push(partition.id, PartitionAction::AlterIsr { partition_epoch, isr });
+        } else if let Some((partition_epoch, NodeId(successor))) =
+            partition.ask_leader(Leader::successor).flatten()
+        {
+            self.requests
+                .push(partition.id, PartitionAction::HandOver { partition_epoch, successor });
         }
         partition.end_check();
     }

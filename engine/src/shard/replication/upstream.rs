@@ -196,6 +196,7 @@ impl<E: Env> Upstream<E> {
             let mut messages: Vec<_> =
                 ended.map(|session| ToLeader::Unsubscribe { session }).collect();
             for subscription in self.ready.take() {
+                messages.extend(subscription.impairment_report(shard));
                 if let Some(message) = subscription.take_turn(shard) {
                     messages.push(message);
                     messages.extend(subscription.withdrawal(shard));

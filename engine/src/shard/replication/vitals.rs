@@ -11,16 +11,25 @@ use std::{
     time::Duration,
 };
 
-use crate::{config::ExpiryFloor, io::meter::Meter, types::ShardId};
+use super::drains::Drains;
+use crate::{
+    config::ExpiryFloor,
+    io::{health::DiskHealth, meter::Meter},
+    types::{Impairment, ShardId},
+};
 
 /// The signs of progress of one shard, for [`crate::cluster::Node::watch`]. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Vitals(Arc<Inner>);
 
+/// A log directory.
+type WatchedDisk = (PathBuf, Arc<Meter>, DiskHealth);
+
 #[derive(Debug)]
 struct Inner {
     shard: ShardId,
-    disks: Vec<(PathBuf, Arc<Meter>)>,
+    disks: Vec<WatchedDisk>,
+    drains: Drains,
     ticks: AtomicU64,
     /// The shard leads nothing while its metadata is older than this version.
     leads_from: AtomicU64,
@@ -33,12 +42,13 @@ struct Inner {
 }
 
 impl Vitals {
-    pub(crate) fn new(shard: ShardId, disks: Vec<(PathBuf, Arc<Meter>)>) -> Self {
+    pub(crate) fn new(shard: ShardId, disks: Vec<WatchedDisk>) -> Self {
         let (ticks, leads_from, is_full, grace_ms, lacks_majority, has_blocked_leader) =
             Default::default();
         Self(Arc::new(Inner {
             shard,
             disks,
+            drains: Drains::default(),
             ticks,
             leads_from,
             is_full,
@@ -64,7 +74,17 @@ impl Vitals {
 
     /// Each log directory, with its meter.
     pub(crate) fn disks(&self) -> impl Iterator<Item = (&Path, &Meter)> {
-        self.0.disks.iter().map(|(path, meter)| (path.as_path(), &**meter))
+        self.0.disks.iter().map(|(path, meter, _)| (path.as_path(), &**meter))
+    }
+
+    /// Passes on the control thread's verdict on one log directory.
+    pub(crate) fn set_impairment(&self, directory: &Path, impairment: Option<Impairment>) {
+        let disks = self.0.disks.iter().filter(|(path, ..)| path == directory);
+        disks.for_each(|(.., health)| health.set_impairment(impairment));
+    }
+
+    pub(crate) fn drains(&self) -> &Drains {
+        &self.0.drains
     }
 
     /// Passes on the control thread's verdict.

@@ -64,7 +64,9 @@ impl<E: Env> Shard<E> {
         assert!(self.image().is_replicated(), "a member has the metadata of a cluster");
         let directories = self.log_directories();
         directories.iter().for_each(|it| it.volume.keep_headroom());
-        let disks = directories.iter().map(|it| (it.path.clone(), it.disk.metering().meter()));
+        let disks = directories
+            .iter()
+            .map(|it| (it.path.clone(), it.disk.metering().meter(), it.disk.health().clone()));
         self.inner.context.set_expiry_floor(ExpiryFloor::UNKNOWN);
         let vitals = Vitals::new(self.id(), disks.collect());
         let (inner, history) = (&self.inner, replication.history);
@@ -81,6 +83,7 @@ impl<E: Env> Shard<E> {
         self.open_partitions().await;
         self.env().spawn(self.clone().run_unstall());
         self.env().spawn(self.clone().run_replication());
+        self.env().spawn(crate::shard::replication::drains::run(self.clone()));
         let (partitions, directories) = (inner.partitions.clone(), inner.directories.clone());
         let releaser = Releaser::new(partitions, directories, repairs.clone(), self.count());
         self.env().spawn_background(Box::pin(releaser.run()));
@@ -131,8 +134,16 @@ impl<E: Env> Shard<E> {
         let ShardSetup { id, count, env, pool, directories, absent, image, .. } = setup;
         assert!(id.0 < count, "a shard is one of those there are");
         let limits = image.config().state_limits(setup.memory_bytes, count);
+        // A replay reads a whole file, and has the memory that the buffers take later.
+        let journal_file_bytes = match image.config().is_set("millrace.journal.bytes") {
+            true => 0,
+            false => {
+                crate::limits::JOURNAL_GROWN_FILE_BYTES_MAX.min(pool.full_budget_bytes() as u64 / 2)
+            }
+        };
         for directory in &directories {
             directory.volume.set_producer_state_limit(limits.producer_state_bytes);
+            directory.volume.let_journal_grow(journal_file_bytes);
         }
         let groups = groups::Coordinators::new(setup.groups, limits);
         let postbox = Postbox::new(id, count, env.clone(), outlet);

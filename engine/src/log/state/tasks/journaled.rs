@@ -47,6 +47,8 @@ pub(crate) struct Journaled {
     /// The moving average of what the log makes durable at a time, on either route.
     commit_bytes: u64,
     has_left: bool,
+    /// It has left, and none of its entries can be replayed.
+    is_forgotten: bool,
 }
 
 impl Journaled {
@@ -107,9 +109,19 @@ impl Journaled {
         before.is_none_or(|before| before.generation != entry.generation)
     }
 
-    /// Keeps all further appends out of the journals.
-    pub(crate) fn leave(&mut self) {
-        self.has_left = true;
+    /// Keeps all further appends out of the journals. Returns whether that is new.
+    pub(crate) fn leave(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_left, true)
+    }
+
+    /// Notes that no entry of the log can be replayed any more, or that its disk has failed.
+    pub(crate) fn mark_forgotten(&mut self) {
+        assert!(self.has_left, "a log in the journals can get new entries");
+        self.is_forgotten = true;
+    }
+
+    pub(crate) fn is_forgotten(&self) -> bool {
+        self.is_forgotten
     }
 
     /// Whether the log takes no more entries.

@@ -8,6 +8,7 @@ pub(crate) mod checkpointer;
 pub(crate) mod cleaner;
 pub(crate) mod flusher;
 pub(crate) mod journaled;
+pub(crate) mod next_file;
 pub(crate) mod out_of_space;
 pub(crate) mod periodic_check;
 pub(crate) mod preallocator;
@@ -21,6 +22,7 @@ use checkpointer::Checkpointer;
 use cleaner::Cleaner;
 use flusher::Flusher;
 use journaled::Journaled;
+use next_file::NextFile;
 use out_of_space::OutOfSpace;
 use periodic_check::PeriodicCheck;
 use preallocator::Preallocator;
@@ -34,6 +36,7 @@ pub(crate) struct Tasks {
     pub(crate) flusher: Flusher,
     pub(crate) journaled: Journaled,
     pub(crate) preallocator: Preallocator,
+    pub(crate) next_file: NextFile,
     pub(crate) recycler: Recycler,
     pub(crate) out_of_space: OutOfSpace,
     pub(crate) sealer: Sealer,
@@ -51,6 +54,7 @@ impl Tasks {
             flusher: Flusher::new(position, end),
             journaled: Journaled::default(),
             preallocator: Preallocator::new(position),
+            next_file: NextFile::default(),
             recycler: Recycler::default(),
             out_of_space: OutOfSpace::default(),
             sealer: Sealer::new(),

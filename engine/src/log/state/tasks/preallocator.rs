@@ -13,6 +13,9 @@ use crate::{
 
 /// A step used up faster than this is followed by a larger one.
 const FAST_STEP_MS: i64 = 1_000;
+/// A step used up faster than this is followed by a larger one too, as long as that is small.
+/// Thousands of slow logs would otherwise cause more fsyncs than a few fast ones with their bytes.
+const BRISK_STEP_MS: i64 = 16_000;
 /// A step that lasted longer than this is followed by a smaller one.
 const SLOW_STEP_MS: i64 = 60_000;
 
@@ -138,6 +141,15 @@ impl Preallocator {
         step
     }
 
+    /// The size of the first step of the next segment, and whether it may be only reserved, for a
+    /// log that ends at `position`.
+    pub(crate) fn first_step(&self, position: u64) -> (u64, bool) {
+        match self.may_be_reserved(position) {
+            true => (self.step_bytes, true),
+            false => (self.step_bytes.min(PREALLOCATE_FIRST_STEP_BYTES), false),
+        }
+    }
+
     /// Falls back to the smallest step, because the disk is out of space.
     pub(crate) fn reset_step(&mut self) {
         self.step_bytes = PREALLOCATE_STEP_MIN_BYTES;
@@ -164,7 +176,8 @@ impl Preallocator {
 fn next_step_bytes(step: u64, lasted_ms: i64) -> u64 {
     match lasted_ms {
         ..FAST_STEP_MS => (step * 4).min(PREALLOCATE_STEP_MAX_BYTES),
-        FAST_STEP_MS..=SLOW_STEP_MS => step,
+        FAST_STEP_MS..BRISK_STEP_MS => step.max((step * 2).min(PREALLOCATE_FIRST_STEP_BYTES)),
+        BRISK_STEP_MS..=SLOW_STEP_MS => step,
         _ => (step / 4).max(PREALLOCATE_STEP_MIN_BYTES),
     }
 }

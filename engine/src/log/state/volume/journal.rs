@@ -13,7 +13,8 @@ use std::{
 use crate::{
     io::Env,
     limits::{
-        JOURNAL_RETRY_NS, SEGMENT_WRITE_BYTES, SEGMENT_WRITE_COMMITS, SEGMENT_WRITE_MAX_BYTES,
+        JOURNAL_RETRY_NS, JOURNAL_REVOCATIONS_AT_ONCE, SEGMENT_WRITE_BYTES, SEGMENT_WRITE_COMMITS,
+        SEGMENT_WRITE_MAX_BYTES,
     },
     log::{
         event::Event,
@@ -23,6 +24,7 @@ use crate::{
             tasks::journaled::{Job, JournalKind},
         },
     },
+    types::Offset,
 };
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -55,6 +57,56 @@ enum Phase {
 pub(crate) struct JournalFile<E: Env> {
     pub(crate) path: PathBuf,
     pub(crate) file: FileOf<E>,
+    /// The length up to which it is zero-filled and synced.
+    length: Cell<u64>,
+    /// The length in its header, up to which the generation may have records.
+    capacity: Cell<u64>,
+    is_growing: Cell<bool>,
+}
+
+impl<E: Env> JournalFile<E> {
+    pub(crate) fn new(path: PathBuf, file: FileOf<E>, length: u64) -> Self {
+        Self {
+            path,
+            file,
+            length: length.into(),
+            capacity: length.into(),
+            is_growing: false.into(),
+        }
+    }
+
+    pub(crate) fn length(&self) -> u64 {
+        self.length.get()
+    }
+
+    pub(crate) fn set_length(&self, length: u64) {
+        assert!(self.length.replace(length) < length, "a journal file only grows");
+    }
+
+    pub(crate) fn capacity(&self) -> u64 {
+        self.capacity.get()
+    }
+
+    /// Lets the next generation use the whole file. Returns its length, for the header.
+    pub(crate) fn use_length(&self) -> u64 {
+        self.capacity.set(self.length());
+        self.length()
+    }
+
+    /// Returns whether it was growing before.
+    pub(crate) fn set_growing(&self, is_growing: bool) -> bool {
+        self.is_growing.replace(is_growing)
+    }
+}
+
+/// A log's request to void its entries in the segments below an offset.
+pub(crate) struct Revocation {
+    pub(crate) directory: Box<str>,
+    pub(crate) below: Offset,
+    /// The generation of the log's newest entry.
+    pub(crate) generation: u64,
+    /// Once it is done: the newest generation that had no room for it, if there was one.
+    outcome: Cell<Option<Option<u64>>>,
 }
 
 /// One journal of one volume.
@@ -65,6 +117,7 @@ pub(crate) struct Journal<E: Env> {
     files: RefCell<Vec<Rc<JournalFile<E>>>>,
     queue: RefCell<Vec<Weak<Shared<E>>>>,
     deferred: RefCell<VecDeque<(Weak<Shared<E>>, Job)>>,
+    revocations: RefCell<VecDeque<Rc<Revocation>>>,
     /// Whether a log was light when it was queued.
     has_light: Cell<bool>,
     has_blocked_producer: Cell<bool>,
@@ -101,6 +154,7 @@ impl<E: Env> Journal<E> {
             files: RefCell::default(),
             queue: RefCell::default(),
             deferred: RefCell::default(),
+            revocations: RefCell::default(),
             has_light: Cell::new(false),
             has_blocked_producer: Cell::new(false),
             awaited_bytes: Cell::new(0),
@@ -211,6 +265,42 @@ impl<E: Env> Journal<E> {
             .find_map(|(log, job)| Some((log.upgrade()?, job)))
     }
 
+    /// Voids the entries of `directory` up to `generation`, in the segments `below` an offset.
+    /// Returns the newest generation in which that was not possible.
+    pub(crate) async fn revoke(
+        &self,
+        directory: &str,
+        below: Offset,
+        generation: u64,
+    ) -> Option<u64> {
+        let (directory, outcome) = (directory.into(), Cell::new(None));
+        let revocation = Rc::new(Revocation { directory, below, generation, outcome });
+        self.revocations.borrow_mut().push_back(revocation.clone());
+        self.has_work.notify();
+        let has_ended = || (self.phase.get() == Phase::Ended).then_some(Some(generation));
+        self.progressed.wait_for(|| revocation.outcome.get().or_else(has_ended)).await
+    }
+
+    /// Takes the oldest requests of [`Journal::revoke`].
+    pub(crate) fn take_revocations(&self) -> Vec<Rc<Revocation>> {
+        let mut waiting = self.revocations.borrow_mut();
+        let count = waiting.len().min(JOURNAL_REVOCATIONS_AT_ONCE);
+        waiting.drain(..count).collect()
+    }
+
+    /// Ends these requests, for which the generation `failed` had no room.
+    pub(crate) fn end_revocations(&self, revocations: &[Rc<Revocation>], failed: Option<u64>) {
+        for revocation in revocations {
+            revocation.outcome.set(Some(failed.map(|it| it.min(revocation.generation))));
+        }
+        self.progressed.notify();
+    }
+
+    /// Whether no startup after a kill would replay `generation`.
+    pub(crate) fn is_emptied(&self, generation: u64) -> bool {
+        generation < self.emptied_below.get()
+    }
+
     /// Counts a batch for [`Journal::gather`].
     pub(crate) fn count_arrival(&self, bytes: u64) {
         let awaited_bytes = self.awaited_bytes.get();
@@ -269,6 +359,7 @@ impl<E: Env> Journal<E> {
     pub(crate) async fn wait_for_work(&self, is_paced: bool) {
         let has_work = || {
             self.has_queued()
+                || !self.revocations.borrow().is_empty()
                 || self.may_switch()
                 || self.is_finished()
                 || (is_paced && self.is_urgent())

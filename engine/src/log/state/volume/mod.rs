@@ -10,6 +10,7 @@ mod cache_target;
 pub(crate) mod clock_guard;
 mod crowded_logs;
 pub(crate) mod flush_queue;
+pub(crate) mod housekeeping;
 pub(crate) mod journal;
 pub(crate) mod log_queue;
 pub(crate) mod producer_budget;
@@ -47,6 +48,7 @@ use cache::Cache;
 use clock_guard::{ClockGuard, ClockJump};
 use crowded_logs::CrowdedLogs;
 use flush_queue::{DeviceFlushes, FlushQueue};
+use housekeeping::Housekeeping;
 use journal::{Journal, JournalOptions};
 use log_queue::LogQueue;
 use producer_budget::ProducerBudget;
@@ -80,6 +82,7 @@ impl<E: Env> Clone for Volume<E> {
 struct Inner<E: Env> {
     env: E,
     disk: StickyDisk<E::Disk>,
+    disk_for_commits: StickyDisk<E::Disk>,
     members: RefCell<Vec<Weak<Shared<E>>>>,
     journals: Journals<E>,
     memory: Memory<E>,
@@ -121,6 +124,8 @@ struct Member {
 struct Journals<E: Env> {
     options: OnceCell<(JournalOptions, JournalDemand)>,
     by_kind: [Journal<E>; 2],
+    /// The size up to which each file of the synced journal may grow.
+    file_bytes_max: Cell<u64>,
 }
 
 /// The logs that wait for one of the volume's tasks.
@@ -128,6 +133,7 @@ struct Queues<E: Env> {
     flush: [FlushQueue<E>; 3],
     device_flushes: DeviceFlushes,
     flows: Rc<Flows>,
+    housekeeping: Housekeeping,
     periodic_checks: LogQueue<E>,
     reindex: LogQueue<E>,
 }
@@ -147,14 +153,17 @@ impl<E: Env> Volume<E> {
     /// The volume of `disk` on this shard. `tail_budget_bytes` bounds the memory that written tail
     /// chunks hold for readers; `health` is shared by all shards' volumes of the disk.
     pub fn new(env: E, disk: E::Disk, health: DiskHealth, tail_budget_bytes: usize) -> Self {
+        let disk = StickyDisk::new(disk, health, env.clone());
         let inner = Inner {
             clock_guard: ClockGuard::new(&env),
-            disk: StickyDisk::new(disk, health, env.clone()),
+            disk_for_commits: disk.for_commits(),
+            disk,
             env,
             members: RefCell::default(),
             journals: Journals {
                 options: OnceCell::new(),
                 by_kind: JournalKind::ALL.map(Journal::new),
+                file_bytes_max: Cell::new(0),
             },
             memory: Memory {
                 tail_budget: TailBudget::new(tail_budget_bytes),
@@ -172,6 +181,7 @@ impl<E: Env> Volume<E> {
                 flush: std::array::from_fn(|_| FlushQueue::new()),
                 device_flushes: DeviceFlushes::default(),
                 flows: Rc::default(),
+                housekeeping: Housekeeping::default(),
                 periodic_checks: LogQueue::new(),
                 reindex: LogQueue::new(),
             },
@@ -190,6 +200,15 @@ impl<E: Env> Volume<E> {
     pub(crate) fn enable_journals_on(&self, options: JournalOptions, node: JournalDemand) {
         let is_first = self.inner.journals.options.set((options, node)).is_ok();
         assert!(is_first, "journals are enabled once");
+    }
+
+    /// Lets each file of the synced journal grow to `file_bytes` if many logs share it.
+    pub(crate) fn let_journal_grow(&self, file_bytes: u64) {
+        self.inner.journals.file_bytes_max.set(file_bytes);
+    }
+
+    pub(in crate::log) fn journal_file_bytes_max(&self) -> u64 {
+        self.inner.journals.file_bytes_max.get()
     }
 
     /// Makes compaction, scrubbing and moves count against the limits of the whole node.
@@ -235,6 +254,16 @@ impl<E: Env> Volume<E> {
     #[must_use]
     pub fn disk(&self) -> &StickyDisk<E::Disk> {
         &self.inner.disk
+    }
+
+    /// The same disk, for the calls that a commit may wait for.
+    pub(in crate::log) fn disk_for_commits(&self) -> &StickyDisk<E::Disk> {
+        &self.inner.disk_for_commits
+    }
+
+    /// The queue of the jobs that create and seal files.
+    pub(in crate::log) fn housekeeping(&self) -> &Housekeeping {
+        &self.inner.queues.housekeeping
     }
 
     /// The disk's sticky failure.

@@ -82,13 +82,23 @@ impl<E: Env> Checkpoint<E> {
     /// A member that fails before has failed its disk, which then refuses the header.
     pub(super) async fn finish(self) -> io::Result<()> {
         let Self { members, file, kind, header, .. } = self;
-        reach(&members, |state| state.writer.position(), writer::kick).await;
         if kind == JournalKind::Synced && !is_planted(AnyBug::EmptyJournalBeforeFlush) {
-            reach(&members, |state| state.tasks.flusher.durable_position(), flush::request_written)
-                .await;
+            make_durable(&members).await;
+        } else {
+            write(&members).await;
         }
         files::write_header(&file, kind, header).await
     }
+}
+
+async fn write<E: Env>(members: &[Member<E>]) {
+    reach(members, |state| state.writer.position(), writer::kick).await;
+}
+
+/// Completes when the members' bytes are durable in their segments, or their logs have failed.
+pub(super) async fn make_durable<E: Env>(members: &[Member<E>]) {
+    write(members).await;
+    reach(members, |state| state.tasks.flusher.durable_position(), flush::request_written).await;
 }
 
 /// Calls `start` for the members that are behind, and waits until `position` has caught up.

@@ -6,7 +6,13 @@
 
 use std::{io, path::PathBuf, rc::Rc, time::Duration};
 
-use super::{bypass, checkpoint::Checkpoint, deferred, files};
+use super::{
+    bypass,
+    checkpoint::Checkpoint,
+    deferred, files,
+    growth::{self, Filling},
+    revocation::Revoking,
+};
 use crate::{
     error::Error,
     io::{
@@ -69,6 +75,13 @@ struct Committer<E: Env> {
     file_bytes: usize,
     /// Where the next record goes in the current file.
     position: usize,
+    /// The header of the previous generation, and the end of its records.
+    previous: (Header, usize),
+    previous_bytes: usize,
+    /// When the current generation began, and the bytes of its batches.
+    began_ns: u64,
+    batch_bytes: u64,
+    revoking: Revoking,
     /// The logs with entries in the current file. They must live until they are written.
     members: Vec<Rc<Shared<E>>>,
     queued: Vec<Rc<Shared<E>>>,
@@ -107,6 +120,11 @@ pub(super) async fn run<E: Env>(volume: Volume<E>, kind: JournalKind, options: J
         kind,
         files,
         position: HEADER_BYTES,
+        previous: (headers[1], HEADER_BYTES),
+        previous_bytes: 0,
+        began_ns: volume.env().monotonic_ns(),
+        batch_bytes: 0,
+        revoking: Revoking::default(),
         members: Vec::new(),
         queued: Vec::new(),
         taken: Vec::new(),
@@ -156,7 +174,9 @@ impl<E: Env> Committer<E> {
     async fn serve(mut self) -> io::Result<()> {
         self.journal().open(self.files.clone());
         loop {
-            self.journal().wait_for_work(self.paced.is_some()).await;
+            if self.revoking.is_idle() {
+                self.journal().wait_for_work(self.paced.is_some()).await;
+            }
             if self.journal().may_switch() {
                 self.switch();
             }
@@ -164,6 +184,7 @@ impl<E: Env> Committer<E> {
                 self.finish_checkpoint();
             }
             self.commit().await?;
+            self.revoke().await?;
             if self.journal().is_finished() {
                 break;
             }
@@ -178,7 +199,12 @@ impl<E: Env> Committer<E> {
     /// Goes on in the other file, and begins the checkpoint of this one.
     fn switch(&mut self) {
         let (kind, full) = (self.kind, self.current());
-        self.journal().share_among(self.members.len(), self.position as u64);
+        let (logs, now_ns) = (self.members.len(), self.volume.env().monotonic_ns());
+        let lasted_ms = (now_ns - std::mem::replace(&mut self.began_ns, now_ns)) / 1_000_000;
+        let batch_bytes = std::mem::take(&mut self.batch_bytes);
+        self.journal().share_among(logs, batch_bytes);
+        (self.previous, self.previous_bytes) =
+            ((self.headers[full], self.position), self.file_bytes);
         let members = self.members.drain(..).map(|log| {
             let end = log.state.borrow().tasks.journaled.position(kind);
             (log, end)
@@ -187,6 +213,11 @@ impl<E: Env> Committer<E> {
         let (file, header) = (self.files[full].clone(), new_header(&self.volume, kind));
         (self.headers[full], self.position) = (header, HEADER_BYTES);
         self.journal().switch();
+        self.file_bytes = in_memory(self.files[self.current()].capacity());
+        if kind == JournalKind::Synced {
+            let bytes = self.previous.1 as u64;
+            growth::start(&self.volume, &file, &Filling { logs, bytes, lasted_ms });
+        }
         let before = self.paced.replace(Checkpoint::new(members, file, kind, header));
         assert!(before.is_none(), "one checkpoint runs at a time");
     }
@@ -204,6 +235,40 @@ impl<E: Env> Committer<E> {
                 }
             }
         });
+    }
+
+    /// Writes one record with revocations, if a log waits for that.
+    async fn revoke(&mut self) -> io::Result<()> {
+        let volume = self.volume.clone();
+        let journal = volume.journal(self.kind);
+        if let Some(generation) = self.revoking.next_generation(journal) {
+            let is_current = generation == journal.generation();
+            assert!(generation + 1 >= journal.generation(), "older generations are emptied");
+            let file = &self.files[usize::from(generation % 2 == 1)];
+            let (header, position) = match is_current {
+                true => (self.headers[self.current()], &mut self.position),
+                false => (self.previous.0, &mut self.previous.1),
+            };
+            let none = Chain::new();
+            let entries = self.revoking.of(generation).map(|it| Entry {
+                directory: &it.directory,
+                base: it.below,
+                position: 0,
+                bytes: &none,
+            });
+            self.buffer.clear();
+            header.encode_record(entries, &mut self.buffer);
+            let (at, bytes) = (*position as u64, header.stored_bytes(self.buffer.len()));
+            if *position + bytes <= if is_current { self.file_bytes } else { self.previous_bytes } {
+                *position += bytes;
+                file.file.write_journal(&[self.buffer.io_range(0..bytes)], at, true).await?;
+            } else {
+                self.revoking.note_no_room(generation);
+            }
+            self.request_checkpoint_if_full();
+        }
+        self.revoking.end_if_done(journal);
+        Ok(())
     }
 
     /// Waits for the scheduler if the next record must. The appends that arrive meanwhile join the
@@ -255,6 +320,7 @@ impl<E: Env> Committer<E> {
             gathers &= taken.log.state.borrow().offsets.high_watermark() >= taken.end;
         }
         self.volume.disk().metering().writes().journaled_bytes.add(commit.bytes);
+        self.batch_bytes += commit.bytes;
         self.start_segment_work(commit);
         let is_slow = kind == JournalKind::Synced && ended_ns - began_ns >= SLOW_COMMIT_NS;
         self.takes_turns = is_slow && commit.bytes <= REQUEST_COST_MIN_BYTES;
@@ -279,6 +345,10 @@ impl<E: Env> Committer<E> {
         if self.paced.as_mut().is_some_and(|paced| paced.advance(used, capacity)) {
             self.finish_checkpoint();
         }
+        self.request_checkpoint_if_full();
+    }
+
+    fn request_checkpoint_if_full(&self) {
         if self.file_bytes - self.position < JOURNAL_RECORD_BYTES.min(self.file_bytes / 4) {
             self.journal().request_paced_checkpoint();
         }
@@ -317,7 +387,8 @@ impl<E: Env> Committer<E> {
         let mut free_bytes = record_bytes;
         for log in queued.drain(..) {
             let bytes = new_bytes(&log.state.borrow(), kind);
-            let size = entry_bytes(&log.name, in_memory(bytes));
+            // After a roll, the bytes need two entries.
+            let size = entry_bytes(&log.name, in_memory(bytes)) + entry_bytes(&log.name, 0);
             let is_wanted =
                 size <= record_bytes && bytes < entry_max && !self.journal().is_closing();
             if is_wanted && (size > free_bytes || bulk_bytes == 0) {
@@ -342,23 +413,31 @@ impl<E: Env> Committer<E> {
     /// Takes the last `bytes` of a log, unless the invariants of the journal forbid that.
     fn try_take(&mut self, log: &Rc<Shared<E>>, bytes: u64) -> bool {
         let state = &mut *log.state.borrow_mut();
-        let (to, segment) = (state.tail.end(), state.segments.back().expect("a log has a segment"));
+        let (to, last) = (state.tail.end(), state.segments.len() - 1);
         let from = to - bytes;
-        let in_file = from.checked_sub(segment.origin).map(u32::try_from);
-        let Some(Ok(position)) = in_file else { return false };
-        let blocks_end = segment.size.next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64);
-        let has_space = segment.file.is_some() && blocks_end <= segment.preallocated;
+        let first = last.saturating_sub(usize::from(from < state.last_segment().origin));
+        let has_space = |at: usize| {
+            let blocks_end =
+                state.segments[at].size.next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64);
+            blocks_end <= state.replayable_bytes(at)
+        };
+        let in_file = from.checked_sub(state.segments[first].origin).map(u32::try_from);
+        let Some(Ok(mut position)) = in_file else { return false };
         let has_left = state.status.has_ended() || state.tasks.journaled.has_left();
-        if !has_space || has_left || !state.tail.holds(from) {
+        if !(first..=last).all(has_space) || has_left || !state.tail.holds(from) {
             return false;
         }
-        let (base, end, generation) = (segment.base, segment.end, self.journal().generation());
+        let (end, generation) = (state.offsets.log_end(), self.journal().generation());
         if state.tasks.journaled.add(self.kind, NewestEntry { position: to, end, generation }) {
             self.members.push(log.clone());
         }
         state.tasks.journaled.count_commit(bytes);
-        let bytes = state.tail.chain(from, to);
-        self.taken.push(Taken { log: log.clone(), base, position, bytes, end });
+        for segment in state.segments.range(first..).filter(|segment| segment.size > 0) {
+            let bytes = state.tail.chain(from.max(segment.origin), segment.virtual_end());
+            assert!(!bytes.is_empty(), "an entry without batches would revoke the earlier ones");
+            let (base, end, position) = (segment.base, segment.end, std::mem::take(&mut position));
+            self.taken.push(Taken { log: log.clone(), base, position, bytes, end });
+        }
         true
     }
 }

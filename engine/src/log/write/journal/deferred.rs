@@ -29,7 +29,9 @@ pub(super) fn plan<E: Env>(log: &Rc<Shared<E>>, journal: &Journal<E>) {
     let write_bytes = journal.segment_write_bytes();
     if unwritten_bytes >= SEGMENT_WRITE_NOW_TIMES * write_bytes {
         writer::kick(log);
-    } else if unwritten_bytes >= write_bytes && !log.state.borrow().writer.is_running() {
+    } else if (unwritten_bytes >= write_bytes || log.state.borrow().last_segment().file.is_none())
+        && !log.state.borrow().writer.is_running()
+    {
         try_queue(log, journal, Job::Write);
     }
     match preallocate::need(log) {

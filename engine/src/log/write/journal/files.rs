@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    ops::Range,
     path::{Path, PathBuf},
     rc::Rc,
 };
@@ -52,7 +53,7 @@ pub(super) async fn create<E: Env>(
     let created = async {
         for (path, header) in paths.iter().zip(headers) {
             let file = fill(volume, kind, path, manifest.file_bytes).await?;
-            let file = JournalFile { path: path.clone(), file };
+            let file = JournalFile::new(path.clone(), file, manifest.file_bytes);
             write_header(&file, kind, header).await?;
             files.push(Rc::new(file));
         }
@@ -75,7 +76,6 @@ pub(super) async fn create<E: Env>(
     Ok((files, manifests))
 }
 
-/// Writes zeros in pieces, so that the appends in between are not held up for long.
 async fn fill<E: Env>(
     volume: &Volume<E>,
     kind: JournalKind,
@@ -84,8 +84,23 @@ async fn fill<E: Env>(
 ) -> io::Result<FileOf<E>> {
     let mode = if kind == JournalKind::Synced { OpenMode::Write } else { OpenMode::WriteCached };
     let file = volume.disk().open(path, mode).await?;
-    file.allocate(0, bytes).await?;
-    let mut at = 0;
+    zero_fill(volume, kind, &file, 0..bytes).await?;
+    // Without an fsync, the cached journal can stay in memory for good.
+    if kind == JournalKind::Synced {
+        file.sync().await?;
+    }
+    Ok(file)
+}
+
+/// Writes zeros in pieces, so that the appends in between are not held up for long. It ends early
+/// if the journal closes.
+pub(super) async fn zero_fill<E: Env>(
+    volume: &Volume<E>,
+    kind: JournalKind,
+    file: &FileOf<E>,
+    Range { start: mut at, end: bytes }: Range<u64>,
+) -> io::Result<()> {
+    file.allocate(at, bytes - at).await?;
     while at < bytes && !volume.journal(kind).is_closing() {
         let length = JOURNAL_FILL_BYTES.min(bytes - at);
         if kind == JournalKind::Synced {
@@ -97,11 +112,7 @@ async fn fill<E: Env>(
         }
         at += length;
     }
-    // Without an fsync, the cached journal can stay in memory for good.
-    if kind == JournalKind::Synced {
-        file.sync().await?;
-    }
-    Ok(file)
+    Ok(())
 }
 
 /// Gives a file the header of a generation, which voids all records in it.
@@ -110,6 +121,6 @@ pub(super) async fn write_header<E: Env>(
     kind: JournalKind,
     header: Header,
 ) -> io::Result<()> {
-    let block = [header.encode().io_range(0..HEADER_BYTES)];
+    let block = [header.encode(file.use_length()).io_range(0..HEADER_BYTES)];
     file.file.write_journal(&block, 0, kind == JournalKind::Synced).await
 }

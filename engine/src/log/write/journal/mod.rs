@@ -5,30 +5,32 @@
 //! entries into their files before it opens a log. Three invariants make that correct:
 //!
 //! 1. An entry starts where the log is already as durable as the entry will be, and lies in space
-//!    that is preallocated. So replay leaves no gap, and needs no new file.
+//!    that is preallocated. So replay leaves no gap, and at most renames a prepared file.
 //! 2. A generation is emptied only after its bytes are as durable in their segments.
-//! 3. Before a segment's name can stand for other bytes, [`drop_entries`] durably empties every
-//!    generation with an entry of its log. So a replay only ever writes what was there before.
+//! 3. Before a segment's name can stand for other bytes, its entries are durably [revoked or
+//!    emptied](revocation). So a replay only ever writes what was there before.
 
 mod checkpoint;
 mod commit;
 mod deferred;
 mod files;
+mod growth;
+mod revocation;
 
-use std::{io, rc::Rc};
+use std::rc::Rc;
 
 use super::{flush, writer};
 use crate::{
     batch::Header,
-    io::{Disk, DiskFile, Env, FlushScope},
+    io::{Disk, Env, FlushScope},
     limits::{
         BULK_WRITE_BYTES, DIRECT_COMMIT_BYTES, DIRECT_RECYCLED_COMMIT_BYTES,
         JOURNAL_SMALL_ENTRY_BYTES,
     },
     log::state::{Shared, tasks::journaled::JournalKind, volume::Volume},
-    planted::{AnyBug, is_planted},
 };
 pub(crate) use deferred::write_soon;
+pub(crate) use revocation::{drop_entries_below, leave};
 
 /// Sends a log's new batch of `bytes` to the journal or to its segment.
 pub(crate) fn route<E: Env>(shared: &Rc<Shared<E>>, bytes: u64) {
@@ -97,34 +99,6 @@ pub(crate) fn free_memory<E: Env>(volume: &Volume<E>) {
     for journal in journals.into_iter().filter(|journal| journal.is_open()) {
         journal.request_checkpoint(journal.generation());
     }
-}
-
-/// Completes when no entry that the log has now can be replayed any more, even after a power cut.
-/// An error means that the disk has failed.
-pub(crate) async fn drop_entries<E: Env>(shared: &Shared<E>) -> io::Result<()> {
-    for kind in JournalKind::ALL {
-        let journal = shared.volume.journal(kind);
-        let newest = shared.state.borrow().tasks.journaled.newest(kind);
-        let Some(generation) = newest.map(|entry| entry.generation) else { continue };
-        if journal.is_durably_emptied(generation) || is_planted(AnyBug::KeepJournalEntries) {
-            continue;
-        }
-        journal.request_checkpoint(generation);
-        let Some(below) = journal.wait_until_emptied(generation).await else { break };
-        if kind == JournalKind::Cached && !journal.is_durably_emptied(generation) {
-            for file in journal.files() {
-                file.file.sync().await?;
-            }
-        }
-        journal.mark_durably_emptied(below);
-    }
-    shared.volume.health().admit()
-}
-
-/// As [`drop_entries`], and the log gets no more entries.
-pub(crate) async fn leave<E: Env>(shared: &Shared<E>) -> io::Result<()> {
-    shared.state.borrow_mut().tasks.journaled.leave();
-    drop_entries(shared).await
 }
 
 impl<E: Env> Volume<E> {

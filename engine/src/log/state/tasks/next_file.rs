@@ -1,0 +1,98 @@
+//! The file that a log keeps ready for its next segment. The task is in `write/next_file.rs`.
+
+use crate::types::Offset;
+
+/// An empty file whose name and space are durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PreparedFile {
+    /// The offset in its name. It belongs to the first segment at or after this offset.
+    pub(crate) from: Offset,
+    pub(crate) bytes: u64,
+    /// Whether its space is reserved but not zero-filled.
+    pub(crate) is_reserved: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Idle,
+    /// The task waits for its turn, or has done its I/O.
+    Waiting,
+    Creating,
+}
+
+/// The state of one log's next file.
+#[derive(Default)]
+pub(crate) struct NextFile {
+    phase: Phase,
+    prepared: Option<PreparedFile>,
+    /// The base of the last segment during which there was no space for the file.
+    failed_during: Option<Offset>,
+    has_new_deferral: bool,
+    /// `segment.jitter.ms`, for which the released settings of a log have no field.
+    jitter_ms: i64,
+}
+
+impl NextFile {
+    pub(crate) fn jitter_ms(&self) -> i64 {
+        self.jitter_ms
+    }
+
+    pub(crate) fn set_jitter_ms(&mut self, jitter_ms: i64) {
+        self.jitter_ms = jitter_ms;
+    }
+
+    /// Notes that a batch goes into a segment that should have been rolled before it.
+    pub(crate) fn note_deferral(&mut self) {
+        self.has_new_deferral = true;
+    }
+
+    /// Whether that was noted since the last call.
+    pub(crate) fn take_deferral(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_deferral)
+    }
+
+    /// Returns whether the caller must spawn the task.
+    pub(crate) fn try_start(&mut self) -> bool {
+        let is_idle = self.phase == Phase::Idle;
+        if is_idle {
+            self.phase = Phase::Waiting;
+        }
+        is_idle
+    }
+
+    pub(crate) fn stop(&mut self) {
+        assert_eq!(self.phase, Phase::Waiting, "the task ends once, after its I/O");
+        self.phase = Phase::Idle;
+    }
+
+    pub(crate) fn begin_creating(&mut self) {
+        assert!(self.phase == Phase::Waiting && self.prepared.is_none(), "there is one file");
+        self.phase = Phase::Creating;
+    }
+
+    /// Notes the result of an attempt while the segment at `active` took the appends.
+    pub(crate) fn end_creating(&mut self, active: Offset, prepared: Option<PreparedFile>) {
+        assert_eq!(self.phase, Phase::Creating, "the attempt has begun");
+        (self.phase, self.prepared) = (Phase::Waiting, prepared);
+        self.failed_during = prepared.is_none().then_some(active);
+    }
+
+    pub(crate) fn is_creating(&self) -> bool {
+        self.phase == Phase::Creating
+    }
+
+    /// Whether the segment after the one at `active` must create its file itself.
+    pub(crate) fn has_failed_during(&self, active: Offset) -> bool {
+        self.failed_during == Some(active)
+    }
+
+    pub(crate) fn prepared(&self) -> Option<PreparedFile> {
+        self.prepared
+    }
+
+    /// Notes that the file has become a segment, or is not needed.
+    pub(crate) fn forget(&mut self) {
+        self.prepared = None;
+    }
+}
