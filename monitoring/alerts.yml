@@ -143,6 +143,15 @@ groups:
           summary: "Fsyncs in {{ $labels.log_dir }} on {{ $labels.instance }} are slow"
           description: "Check the disk and other processes that use it."
 
+      - alert: MillraceDiskSlowerThanPeers
+        expr: millrace_disk_slow == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.log_dir }} on {{ $labels.instance }} is much slower than the disks of other nodes"
+          description: "Its replicas have left their ISRs. Check the disk and other processes that use it."
+
       - alert: MillraceDiskAlmostFull
         expr: millrace_disk_free_bytes / millrace_disk_size_bytes < 0.1
         for: 5m

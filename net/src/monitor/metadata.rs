@@ -177,7 +177,9 @@ impl ChangeLog {
         self.compare_settings(format_args!("topic {name}"), &before.overrides, &after.overrides);
         let [mut leaders, mut isrs, mut replicas] = [(); 3].map(|()| PartitionChanges::default());
         for (index, (old, new)) in before.partitions.iter().zip(&after.partitions).enumerate() {
-            let has_shrunk = old.isr.iter().any(|it| !new.isr.contains(it));
+            // A replica that a reassignment has removed is not missing from the ISR.
+            let is_missing = |it: &NodeId| !new.isr.contains(it) && new.replicas.contains(it);
+            let has_shrunk = old.isr.iter().any(is_missing);
             let has_grown = new.isr.iter().any(|it| !old.isr.contains(it));
             if old.leader != new.leader {
                 leaders.add(index, &[old.leader], &[new.leader], new.leader == NO_LEADER);

@@ -34,6 +34,7 @@ pub mod produce;
 pub(crate) mod queues;
 pub(crate) mod set_aside;
 pub(crate) mod share;
+pub(crate) mod slow_disks;
 #[doc(hidden)]
 pub mod testing;
 pub(crate) mod tier_status;

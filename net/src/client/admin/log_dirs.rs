@@ -15,7 +15,7 @@ use crate::{
             DescribeLogDirsTopic,
         },
     },
-    wire::{clocks, limit_use, log_faults, queues, set_aside, tier_status},
+    wire::{clocks, limit_use, log_faults, queues, set_aside, slow_disks, tier_status},
 };
 
 /// One directory of a broker's `log.dirs`.
@@ -81,6 +81,23 @@ impl Admin {
             let response = links.call_node(node_id, &request, deadline)?;
             checked(response.error_code, None)?;
             Ok(response.results.into_iter().filter_map(usage).collect())
+        })
+    }
+
+    /// The log directories of the broker `node_id` whose commits take many times as long as those
+    /// of other nodes. Kafka, and Millrace up to 0.5.0, report none.
+    ///
+    /// # Errors
+    /// As [`Admin::set_aside_usage`].
+    pub fn slow_log_dirs(&mut self, node_id: i32) -> Result<Vec<String>> {
+        let mut request = DescribeLogDirsRequest::default();
+        (request.topics, request.unknown_tagged_fields) = (Some(Vec::new()), slow_disks::encode());
+        self.call(|links, deadline| {
+            let response = links.call_node(node_id, &request, deadline)?;
+            checked(response.error_code, None)?;
+            let results = response.results.into_iter();
+            let slow = results.filter(|it| slow_disks::is_set(&it.unknown_tagged_fields));
+            Ok(slow.map(|it| it.log_dir.into_string()).collect())
         })
     }
 

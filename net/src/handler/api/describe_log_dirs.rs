@@ -23,7 +23,10 @@ use crate::{
         DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
         DescribeLogDirsResult, DescribeLogDirsTopic,
     },
-    wire::{clocks, limit_use, log_faults, queues, set_aside, tier_status, typed::TaggedFields},
+    wire::{
+        clocks, limit_use, log_faults, queues, set_aside, slow_disks, tier_status,
+        typed::TaggedFields,
+    },
 };
 
 /// The partitions that a request names; `None` for all.
@@ -73,6 +76,12 @@ pub(in crate::handler) async fn describe_log_dirs(
             && let Some(it) = broker.shard.set_aside_usage(at).await
         {
             result.unknown_tagged_fields = set_aside::encode(&[it.entries, it.bytes, it.max_bytes]);
+        }
+        if is_first
+            && slow_disks::is_set(&request.unknown_tagged_fields)
+            && broker.shard.disk_metrics()[at].is_slow()
+        {
+            result.unknown_tagged_fields = slow_disks::encode();
         }
         results.push(result);
     }

@@ -247,6 +247,9 @@ pub(super) fn disks(page: &mut Page, collector: &Collector) {
     let series = directories.iter().map(|disk| (of_directory(disk), disk.has_failed()));
     let help = "1 if an fsync has failed and writes are refused until a restart.";
     page.each("millrace_disk_failed", help, series);
+    let series = directories.iter().map(|disk| (of_directory(disk), disk.is_slow()));
+    let help = "1 while commits take many times as long as those of other nodes.";
+    page.each("millrace_disk_slow", help, series);
     let series = directories.iter().map(|disk| (of_directory(disk), disk.window_bytes()));
     let help = "Bytes that the scheduler lets the disk have in flight, apart from commits.";
     page.each("millrace_disk_window_bytes", help, series);

@@ -164,6 +164,7 @@ impl Diagnosis {
                 }
                 Some(Ok(disks)) => {
                     disks.log_dirs.iter().for_each(|dir| self.check_log_dir(id, dir));
+                    disks.slow_dirs.iter().for_each(|dir| self.add_slow_log_dir(id, dir));
                     disks.set_aside.iter().for_each(|(dir, it)| self.check_set_aside(id, dir, *it));
                     disks.bucket.problems.iter().for_each(|it| self.check_bucket(id, it));
                     disks.limits.iter().for_each(|it| self.check_limit(id, it));
@@ -193,6 +194,16 @@ impl Diagnosis {
                           retention, or run `millrace cluster balance --by bytes`.";
             self.add("disk_full", [id], message, advice);
         }
+    }
+
+    fn add_slow_log_dir(&mut self, id: i32, dir: &str) {
+        let message = format!(
+            "Log directory {dir} of broker {id} is much slower than those of other brokers."
+        );
+        let advice = "Its replicas stay out of the ISRs that can do without them, and return when it \
+                      is fast again. Check the disk, its limits and other processes that use it. \
+                      If it is meant to be slower, raise millrace.disk.slow.min.ms on that broker.";
+        self.add("log_dir_slow", [id], message, advice);
     }
 
     fn check_set_aside(&mut self, id: i32, dir: &str, usage: SetAsideUsage) {

@@ -32,6 +32,7 @@ pub struct Disks {
     pub clocks: Vec<(i32, i64)>,
     pub settings: Vec<ConfigEntry>,
     pub log_dirs: Vec<LogDir>,
+    pub slow_dirs: Vec<String>,
     pub faults: Vec<(String, i32, LogFault)>,
     pub set_aside: Vec<(String, SetAsideUsage)>,
     pub bucket: TierStatus,
@@ -145,6 +146,7 @@ impl Surveyor {
 
 fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
     let log_dirs = admin.log_dirs(id)?;
+    let slow_dirs = if_supported(admin.slow_log_dirs(id)).transpose()?.unwrap_or_default();
     let faults = if_supported(admin.faulty_logs(id)).transpose()?.unwrap_or_default();
     let set_aside = if_supported(admin.set_aside_usage(id)).transpose()?.unwrap_or_default();
     let bucket = if_supported(admin.tier_status(id)).transpose()?.flatten().unwrap_or_default();
@@ -153,7 +155,7 @@ fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
     let limits = if_supported(admin.limit_use(id)).transpose()?.unwrap_or_default();
     // They only lead to notes, and hosted services may refuse to show them.
     let settings = admin.describe_configs(&Resource::Broker(id), None).unwrap_or_default();
-    Ok(Disks { clocks, settings, log_dirs, faults, set_aside, bucket, stalls, limits })
+    Ok(Disks { clocks, settings, log_dirs, slow_dirs, faults, set_aside, bucket, stalls, limits })
 }
 
 /// A cluster that does not describe its quorum is taken to have a controller.
