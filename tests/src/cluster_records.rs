@@ -44,9 +44,19 @@ pub fn librdkafka(bootstrap: &str) -> ClientConfig {
 /// A record batch of keys and values, from the producer with this ID and first sequence number.
 /// Both are -1 without idempotence. An empty value is a tombstone.
 #[must_use]
-pub fn batch((producer, sequence): (i64, i32), records: &[(&str, &str)]) -> Vec<u8> {
+pub fn batch(producer: (i64, i32), records: &[(&str, &str)]) -> Vec<u8> {
+    batch_at(SystemTime::now(), producer, records)
+}
+
+/// The same with this timestamp.
+#[must_use]
+pub fn batch_at(
+    time: SystemTime,
+    (producer, sequence): (i64, i32),
+    records: &[(&str, &str)],
+) -> Vec<u8> {
     let length = |bytes: usize| i32::try_from(bytes).expect("a small batch");
-    let now = SystemTime::UNIX_EPOCH.elapsed().expect("a clock after 1970").as_millis();
+    let now = time.duration_since(SystemTime::UNIX_EPOCH).expect("after 1970").as_millis();
     let (now, count) = (i64::try_from(now).expect("a plausible time"), length(records.len()));
     let mut checked = Writer::default();
     checked.i16(0).i32(count - 1).i64(now).i64(now);

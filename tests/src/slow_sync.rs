@@ -1,4 +1,4 @@
-//! Slows down the fsyncs of a cluster's nodes with a preloaded library, which needs no root.
+//! Slows down and counts the fsyncs of a cluster's nodes with a preloaded library, which needs no root.
 
 use std::{fs, path::PathBuf, process::Command};
 
@@ -33,6 +33,22 @@ impl SlowSync {
 
     fn file(&self, node: i32) -> PathBuf {
         self.0.path().join(node.to_string())
+    }
+
+    /// Runs `work` while no fsync of a directory or of a small file returns on these nodes.
+    pub fn holding_directories(&self, nodes: &[i32], work: impl FnOnce()) {
+        let files = || nodes.iter().map(|node| self.file(*node).with_extension("hold"));
+        files().for_each(|file| fs::write(file, "").expect("our own folder"));
+        work();
+        files().for_each(|file| fs::remove_file(file).expect("our own folder"));
+    }
+
+    /// The fsyncs of these nodes during `work`, apart from the commits to journals.
+    pub fn count(&self, nodes: &[i32], work: impl FnOnce()) -> u64 {
+        let files = || nodes.iter().map(|node| self.file(*node).with_extension("count"));
+        files().for_each(|file| fs::write(file, "").expect("our own folder"));
+        work();
+        files().map(|file| file.metadata().expect("our own folder").len()).sum()
     }
 
     /// Makes each further fsync of these nodes take a random time in this range.

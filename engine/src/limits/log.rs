@@ -233,16 +233,16 @@ pub const FLUSH_BUDGET: Duration = Duration::from_millis(500);
 /// Space of so many bytes is allocated in one piece, also if it is zero-filled afterwards.
 pub(crate) const ALLOCATE_FROM_BYTES: u64 = 1 << 20;
 
-/// If each checkpoint fsyncs its file anyway, a log behind a journal reserves its space from so many
-/// times fewer bytes on. Below that, the fsync would write more metadata than it saves zeros.
+/// No producer waits for a checkpoint's fsync, so a log behind a journal reserves its space from so
+/// many times fewer bytes on. Below that, the fsync would write more metadata than it saves zeros.
 pub(crate) const JOURNAL_RESERVE_TIMES: u64 = 6;
 
 /// A log that grows by so many bytes between two flushes has its space reserved instead of zeroed.
 pub const RESERVE_FROM_BYTES_PER_FLUSH: u64 = 48 << 10;
 
-/// A log with so many unwritten bytes is a bulk writer. Its fsynced writes take turns with the
-/// flushes, and it leaves the cached journal alone in a large commit group.
-pub(crate) const BULK_WRITE_BYTES: u64 = 32 << 10;
+/// A write of so many bytes is large. It takes turns with the flushes if it is fsynced, and it
+/// bypasses the cached journal in a large commit group.
+pub(crate) const LARGE_WRITE_BYTES: u64 = 32 << 10;
 
 /// Largest index file read into memory, in bytes: twice Kafka's default of `segment.index.bytes`.
 pub const INDEX_FILE_CAP_BYTES: u64 = 20 << 20;

@@ -468,6 +468,11 @@ impl<E: Env> Log<E> {
     }
 
     #[cfg(test)]
+    pub(crate) fn roll_jitter_ms(&self) -> i64 {
+        self.shared.state.borrow().tasks.next_file.jitter_ms()
+    }
+
+    #[cfg(test)]
     pub(crate) fn settings(&self) -> Settings {
         Settings::clone(&self.shared.state.borrow().settings)
     }

@@ -359,18 +359,19 @@ impl Leader {
         let stays = |it: &Follower| it.is_in_isr && it.lag_ms <= limits.any_ms;
         let mut wanted: Vec<_> =
             self.followers.iter().filter(|it| joins(it) || stays(it)).collect();
-        let is_sound = |it: &&Follower| it.impairment.is_none();
-        let sound = wanted.iter().copied().filter(is_sound).count();
+        let blocks = |it: &Follower| {
+            it.is_in_isr
+                && it.ack_end < ack_end
+                && ((it.impairment == Some(Impairment::Stalled) && it.lag_ms > 0)
+                    || pace.is_at_fault(Some(it.node), it.lag_ms, limits.blocking_ms))
+        };
+        let sound = wanted.iter().filter(|it| it.impairment.is_none() && !blocks(it)).count();
         if usize::from(self.impairment.is_none()) + sound >= self.min_isr.max(2) {
-            wanted.retain(is_sound);
+            wanted.retain(|it| it.impairment.is_none());
         }
         let mut spare = (1 + wanted.len()).saturating_sub(self.min_isr);
         wanted.retain(|it| {
-            let blocks = it.is_in_isr
-                && it.ack_end < ack_end
-                && ((it.impairment == Some(Impairment::Stalled) && it.lag_ms > 0)
-                    || pace.is_at_fault(Some(it.node), it.lag_ms, limits.blocking_ms));
-            let leaves = blocks && spare > 0;
+            let leaves = blocks(it) && spare > 0;
             spare -= usize::from(leaves);
             !leaves
         });
@@ -542,6 +543,17 @@ mod tests {
             assert_eq!(proposed(&mut leader, &[3], Impairment::Slow), expected);
             assert_eq!(leader.waits_for(THREE), min_isr == 3);
         }
+    }
+
+    #[test]
+    fn a_slow_follower_replaces_one_that_blocks() {
+        let mut leader = leader(&assignment(0, false, 2));
+        leader.set_impairments(None, |node| (node == THREE).then_some(Impairment::Slow));
+        leader.acknowledged(THREE, Offset(20), Offset(0));
+        let mut tick =
+            || leader.tick(100, Offset(10), Offset(20), LIMITS, &mut Pace::default()).cloned();
+        let proposal = (0..15).find_map(|_| tick()).expect("a proposal");
+        assert_eq!(proposal.followers, [(THREE, 33)]);
     }
 
     #[test]

@@ -254,6 +254,11 @@ fn one_slow_node_keeps_its_unreplicated_partition() {
 }
 
 #[test]
+fn a_disk_that_is_slower_than_its_peers_leaves_the_isrs_stays_out_and_returns() {
+    run_seeds("slower_than", 4, |seed| run_slowly(seed, Fault::SlowerThanPeers));
+}
+
+#[test]
 fn nodes_that_give_up_although_all_are_slow_stop_reads() {
     let run = |seed| run_slowly(seed, Fault::SlowCluster);
     assert_found(AnyBug::WithdrawWheneverSlow, run, |it| it.starts_with(UNREADABLE));

@@ -14,5 +14,7 @@ pub(crate) mod cluster_shapes;
 pub(crate) mod cluster_start;
 mod cluster_verdicts;
 pub(crate) mod controller_listener;
+mod housekeeping;
 mod many_partitions;
 mod runbooks;
+mod slow_disk;

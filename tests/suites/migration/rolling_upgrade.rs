@@ -45,7 +45,7 @@ fn previous_binary() -> PathBuf {
     release("MILLRACE_TEST_PREVIOUS_BIN", "previous-release", "666ffee5")
 }
 
-/// Release 0.4.0, which has today's protocol level.
+/// Release 0.4.0, which has protocol level 8.
 fn latest_binary() -> PathBuf {
     release("MILLRACE_TEST_LATEST_BIN", "latest-release", "c9204b9d")
 }

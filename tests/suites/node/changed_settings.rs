@@ -50,7 +50,7 @@ fn the_command_and_the_log_name_a_change_without_effect() {
         ("--broker 1", "listener.name.plaintext.max.connections", "9"),
         ("--broker-defaults", "config.providers", "file"),
         ("--broker-defaults", "log.retention.msec", "9"),
-        ("--topic t", "segment.jitter.ms", "9"),
+        ("--topic t", "preallocate", "true"),
         ("--group g", "streams.num.warmup.replicas", "1"),
     ] {
         let line = format!("configs alter {entity} --add-config {name}={value}");

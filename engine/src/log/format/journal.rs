@@ -309,8 +309,8 @@ mod tests {
 
     #[test]
     fn only_an_intact_header_has_a_later_version() {
-        let mut later = Format { version: 2, ..FORMAT }.encode(&[0; 9]);
-        assert_eq!(Header::later_version(&later), Some(2));
+        let mut later = Format { version: 3, ..FORMAT }.encode(&[0; 9]);
+        assert_eq!(Header::later_version(&later), Some(3));
         later[20] = 1;
         assert_eq!(Header::later_version(&later), None);
     }

@@ -7,8 +7,8 @@
 
 use super::trials::Trials;
 use crate::limits::{
-    BULK_WRITE_BYTES, COMMIT_DELAY_FACTOR, COMMIT_DELAY_FROM_RECORDS_PER_S, COMMIT_DELAY_MAX_NS,
-    COMMIT_DELAY_SCORE_TIMES, COMMIT_DELAY_TRIAL_NS,
+    COMMIT_DELAY_FACTOR, COMMIT_DELAY_FROM_RECORDS_PER_S, COMMIT_DELAY_MAX_NS,
+    COMMIT_DELAY_SCORE_TIMES, COMMIT_DELAY_TRIAL_NS, LARGE_WRITE_BYTES,
 };
 
 /// The number of the option that delays.
@@ -52,7 +52,7 @@ impl CommitDelay {
             let per_s = self.records as f64 * 1e9 / elapsed_ns as f64;
             // Too few records would join, or the commits are large enough already.
             let is_light = per_s < COMMIT_DELAY_FROM_RECORDS_PER_S
-                || self.bytes / self.commits >= BULK_WRITE_BYTES;
+                || self.bytes / self.commits >= LARGE_WRITE_BYTES;
             let times = if self.is_delayed() { COMMIT_DELAY_SCORE_TIMES } else { 1.0 };
             self.trials.next(commit.ended_ns, per_s * times, is_light);
             (self.commits, self.records, self.bytes) = (0, 0, 0);

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Each file needs its own fsync on this disk.
-const FILE_SYNC_SEED: u64 = SEED + 1;
+const FILE_SYNC_SEED: u64 = 7;
 
 fn directory(index: usize) -> PathBuf {
     Path::new(ROOT).join(format!("t-{index}"))

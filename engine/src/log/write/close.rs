@@ -4,7 +4,7 @@
 
 use std::{io, rc::Rc};
 
-use super::{checkpoint, displaced, flush, journal, recovery_point, seal};
+use super::{checkpoint, displaced, flush, journal, next_file, recovery_point, seal};
 use crate::{
     error::{Error, Kind, Result},
     io::{DiskFile, Env},
@@ -19,6 +19,7 @@ pub(crate) async fn close<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
         return Ok(());
     }
     drain(shared).await?;
+    next_file::remove_unused(shared).await;
     seal_last(shared).await.map_err(|error| fail(shared, &error))
 }
 

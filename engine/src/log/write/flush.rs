@@ -117,7 +117,15 @@ pub(crate) fn request<E: Env>(shared: &Rc<Shared<E>>) {
         (state.tail.end(), state.unwritten_bytes() == 0)
     };
     shared.state.borrow_mut().tasks.flusher.require(end);
-    if is_written { enqueue_if_due(shared) } else { writer::kick(shared) }
+    if is_written {
+        enqueue_if_due(shared)
+    } else {
+        writer::kick(shared)
+    }
+    if shared.state.borrow().last_segment().file.is_none() {
+        // The rename of its prepared file stops waiting for a turn.
+        shared.changed.notify();
+    }
 }
 
 /// Makes the next flush cover what the log has written.

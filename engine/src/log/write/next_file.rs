@@ -53,8 +53,11 @@ fn has_work<E: Env>(shared: &Shared<E>, state: &State<E>) -> bool {
         || is_filling_up(state)
         || roll::is_near(shared, state, shared.env.wall_ms());
     let (next_file, active) = (&state.tasks.next_file, state.last_segment().base);
-    let has_work = (is_near && next_file.prepared().is_none()) || roll::is_overdue(shared, state);
-    has_work && !next_file.has_failed_during(active) && is_possible(state, active)
+    let has_work = match roll::is_overdue(shared, state) {
+        true => !next_file.has_failed_when_due(active),
+        false => is_near && next_file.prepared().is_none() && !next_file.has_failed_during(active),
+    };
+    has_work && is_possible(state, active)
 }
 
 fn is_first<E: Env>(state: &State<E>) -> bool {
@@ -87,14 +90,19 @@ async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset) {
             () => Priority::Low,
         })
     };
+    let mut rolled = None;
     if let Some(_turn) = Turn::take(&shared, priority).await {
         let is_wanted = || is_possible(&shared.state.borrow(), base);
         if is_wanted() && shared.state.borrow().tasks.next_file.prepared().is_none() {
             prepare(&shared, base).await;
         }
         if is_wanted() {
-            roll_if_overdue(&shared).await;
+            rolled = roll_if_overdue(&shared).await;
         }
+    }
+    // The turn must be free, because the preallocator may be waiting for it.
+    if let Some(next) = rolled {
+        start_rename(&shared, next).await;
     }
     shared.state.borrow_mut().tasks.next_file.stop();
 }
@@ -102,7 +110,8 @@ async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset) {
 async fn prepare<E: Env>(shared: &Rc<Shared<E>>, active: Offset) {
     shared.state.borrow_mut().tasks.next_file.begin_creating();
     let from = shared.state.borrow().offsets.log_end();
-    let prepared = match create(shared, from).await {
+    let is_due = roll::is_overdue(shared, &shared.state.borrow());
+    let prepared = match create(shared, from, is_due).await {
         Ok(prepared) => prepared,
         // The segment creates its file itself then, and reports the error if that lasts.
         Err(error) => {
@@ -114,20 +123,24 @@ async fn prepare<E: Env>(shared: &Rc<Shared<E>>, active: Offset) {
             None
         }
     };
-    shared.state.borrow_mut().tasks.next_file.end_creating(active, prepared);
+    shared.state.borrow_mut().tasks.next_file.end_creating(active, is_due, prepared);
     shared.changed.notify();
 }
 
 /// Returns `None` if the disk is too full for a file that is not needed yet.
-async fn create<E: Env>(shared: &Rc<Shared<E>>, from: Offset) -> io::Result<Option<PreparedFile>> {
-    let (is_due, (bytes, may_be_reserved)) = {
+async fn create<E: Env>(
+    shared: &Rc<Shared<E>>,
+    from: Offset,
+    is_due: bool,
+) -> io::Result<Option<PreparedFile>> {
+    let (bytes, may_be_reserved) = {
         let state = shared.state.borrow();
         let step = match is_first(&state) {
             true => (FIRST_FILE_BYTES, false),
             false => state.tasks.preallocator.first_step(state.tail.end()),
         };
         let cap = state.settings.segment_bytes.next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64);
-        (roll::is_overdue(shared, &state), (step.0.min(cap), step.1))
+        (step.0.min(cap), step.1)
     };
     if !is_due && !shared.volume.has_space_for_spares(&shared.dir).await {
         return Ok(None);
@@ -150,12 +163,13 @@ async fn discard<E: Env>(shared: &Shared<E>, from: Offset) {
     let _startup_removes_it = shared.disk().remove_file(&path).await;
 }
 
-async fn roll_if_overdue<E: Env>(shared: &Rc<Shared<E>>) {
+/// Returns the base of the new segment, once the old one is written.
+async fn roll_if_overdue<E: Env>(shared: &Rc<Shared<E>>) -> Option<Offset> {
     let (base, origin) = {
         let state = &mut *shared.state.borrow_mut();
         let is_ready = state.tasks.next_file.prepared().is_some() && !roll::needs_flush(state);
         if !is_ready || !roll::is_overdue(shared, state) {
-            return;
+            return None;
         }
         roll::roll_segment(state, shared.env.wall_ms());
         (state.last_segment().base, state.last_segment().origin)
@@ -164,13 +178,25 @@ async fn roll_if_overdue<E: Env>(shared: &Rc<Shared<E>>) {
     writer::kick(shared);
     let is_written = || {
         let state = shared.state.borrow();
-        let is_over = state.status.has_ended() || state.tasks.out_of_space.is_active();
-        let is_done = state.writer.position() >= origin && !state.tasks.preallocator.is_running();
-        (is_over || is_done).then_some(!is_over)
+        (is_stopped(&state) || state.writer.position() >= origin).then_some(())
     };
-    let has_no_file =
-        || shared.state.borrow_mut().segment(base).is_some_and(|it| it.file.is_none());
-    if shared.changed.wait_for(is_written).await && has_no_file() {
+    shared.changed.wait_for(is_written).await;
+    Some(base)
+}
+
+fn is_stopped<E: Env>(state: &State<E>) -> bool {
+    state.status.has_ended() || state.tasks.out_of_space.is_active()
+}
+
+/// Has the segment at `base` adopt the prepared file, even if no batch comes for it.
+async fn start_rename<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
+    let is_needed = || {
+        let state = &mut *shared.state.borrow_mut();
+        let is_needed =
+            !is_stopped(state) && state.segment(base).is_some_and(|it| it.file.is_none());
+        (!is_needed || !state.tasks.preallocator.is_running()).then_some(is_needed)
+    };
+    if shared.changed.wait_for(is_needed).await {
         preallocate::start_ahead_in(shared, base);
     }
     // If the old segment was written already, no write starts its flush and its seal.
@@ -205,7 +231,7 @@ pub(super) async fn adopt<E: Env>(shared: &Shared<E>, base: Offset) -> io::Resul
     Ok(true)
 }
 
-/// Removes the prepared file, if the segment for which it was meant has got another one.
+/// Removes the prepared file, if its segment has got another one or the log is closed.
 pub(super) async fn remove_unused<E: Env>(shared: &Shared<E>) {
     let prepared = shared.state.borrow().tasks.next_file.prepared();
     if let Some(prepared) = prepared {

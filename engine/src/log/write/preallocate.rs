@@ -14,7 +14,7 @@ use std::{io, ops::Range, rc::Rc};
 use super::{checkpoint, displaced, next_file, out_of_space, pieces, recycle, seal};
 use crate::{
     error::Error,
-    io::{Disk, DiskFile, Env, FlushScope, OpenMode, health::SpaceClaim, scheduler::IoClass},
+    io::{Disk, DiskFile, Env, OpenMode, health::SpaceClaim, scheduler::IoClass},
     limits::{ALLOCATE_FROM_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_RESERVE_TIMES},
     log::{
         format::names::{LOG_SUFFIX, file_name},
@@ -273,9 +273,8 @@ fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
     let usage = state.tasks.preallocator.take_usage(end, monotonic_ms(&shared.env));
     // With a journal, small appends cause no flushes of their own, whatever they did before.
     let journal = shared.volume.journal(JournalKind::of(&state.settings));
-    let is_synced_anyway = shared.disk().flush_scope() == FlushScope::File;
-    let times = if is_synced_anyway { JOURNAL_RESERVE_TIMES } else { 1 };
-    let bytes_per_flush = usage.bytes_per_flush.max(journal.bytes_per_log() * times);
+    let bytes_per_flush =
+        usage.bytes_per_flush.max(journal.bytes_per_log() * JOURNAL_RESERVE_TIMES);
     let may_be_reserved = bytes_per_flush >= state.settings.reserve_from_bytes_per_flush;
     let has_space = !state.tasks.out_of_space.is_active();
     let fills_new_file = !may_be_reserved && state.segment(base)?.file.is_none();

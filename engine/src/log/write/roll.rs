@@ -53,7 +53,7 @@ pub(super) fn check<E: Env>(
     let may_defer = gap_ms <= ROLL_DEFERRAL_GAP_MS.min(settings.segment_ms)
         && segment.file.is_some()
         && segment.end > state.dense_from
-        && !state.tasks.next_file.has_failed_during(segment.base);
+        && !state.tasks.next_file.has_failed_when_due(segment.base);
     if may_defer { Roll::Deferred } else { Roll::Now }
 }
 

@@ -19,7 +19,7 @@ use crate::{
         race,
         scheduler::{Grant, IoClass},
     },
-    limits::{BACKLOG_BYTES, BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES},
+    limits::{BACKLOG_BYTES, DIRECT_ALIGNMENT_BYTES, LARGE_WRITE_BYTES},
     log::state::{FileOf, Shared, State},
     planted::{AnyBug, is_planted},
     types::Offset,
@@ -130,7 +130,7 @@ async fn write_pieces<E: Env>(
 /// of a light topic does not wait, and a bulk topic with a backlog keeps the device busy instead.
 fn takes_turns<E: Env>(shared: &Shared<E>) -> bool {
     let state = shared.state.borrow();
-    let sizes = if shared.flow.is_bulk() { 0..BACKLOG_BYTES } else { BULK_WRITE_BYTES..u64::MAX };
+    let sizes = if shared.flow.is_bulk() { 0..BACKLOG_BYTES } else { LARGE_WRITE_BYTES..u64::MAX };
     state.writer.class() == IoClass::Commit
         && sizes.contains(&state.unwritten_bytes())
         && state.settings.flushes_every_message()

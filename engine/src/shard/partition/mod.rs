@@ -287,7 +287,8 @@ impl<E: Env> Partition<E> {
             self.refuse(wanted, failure);
             return None;
         }
-        if self.append_pause.is_on() || self.holds_appends() {
+        // A producer with `acks=0` would not retry a batch that the next epoch refuses.
+        if self.append_pause.is_on() || (self.holds_appends() && wanted.acks != 0) {
             return Some(wanted);
         }
         let refusal = match wanted.purpose.as_deref() {

@@ -9,7 +9,7 @@ use crate::{
     planted::{AnyBug, is_planted},
     replica::Leader,
     shard::failure::Failure,
-    types::{LeaderEpoch, NodeId, Offset},
+    types::{Impairment, LeaderEpoch, NodeId, Offset},
 };
 
 /// The stream of batches from a leader to one follower.
@@ -47,6 +47,9 @@ pub(in crate::shard) trait Inflow {
 
     /// Whether it holds batches that the log could not take yet.
     fn is_stalled(&self) -> bool;
+
+    /// Whether the leader must be told of this state of the disk, at the monotonic time `now_ns`.
+    fn must_report(&self, impairment: Impairment, now_ns: u64) -> bool;
 }
 
 pub(in crate::shard) enum Role {
@@ -107,6 +110,7 @@ impl<E: Env> Partition<E> {
             self.table.stalls().retry_later(self.id, oldest);
             kept.extend(self.stalled.take());
             self.stalled.replace(kept);
+            self.retry_stalled();
         }
     }
 

@@ -9,6 +9,7 @@ use super::hosted;
 use crate::{
     io::Env,
     limits::IMPAIRMENT_EXPIRY_MS,
+    meta::PartitionState,
     peer::replication::IMPAIRMENT_LEVEL,
     shard::Shard,
     types::{Impairment, NodeId, TopicPartition},
@@ -20,6 +21,23 @@ pub(super) fn of_directory<E: Env>(shard: &Shard<E>, at: usize) -> Option<Impair
     let is_full = volume.is_out_of_space() && shard.replicator().vitals.is_full();
     let impairment = if is_full { Impairment::Stalled } else { volume.health().impairment()? };
     (shard.replicator().image().protocol_level() >= IMPAIRMENT_LEVEL).then_some(impairment)
+}
+
+/// Whether an `impairment` of `node` counts for `id`. A slow replica must be able to join the ISR
+/// if a reassignment waits for that, and leaves it again afterwards.
+pub(super) fn counts<E: Env>(
+    shard: &Shard<E>,
+    id: TopicPartition,
+    node: NodeId,
+    impairment: Impairment,
+) -> bool {
+    let is_awaited = |state: &PartitionState| {
+        let has_copied = state.adding.iter().all(|it| state.isr.contains(it));
+        state.adding.contains(&node)
+            || (state.is_reassigning() && has_copied && !state.removing.contains(&node))
+    };
+    impairment == Impairment::Stalled
+        || !hosted(&shard.replicator().image(), id).is_some_and(is_awaited)
 }
 
 /// The followers' reports, each with the milliseconds for which it still holds.

@@ -381,12 +381,15 @@ impl<E: Env> Shard<E> {
                 self.inner.context.set_expiry_floor(floor);
             }
             // These states concern every replica, and other threads can begin them.
-            let is_impaired = |at| impairments::of_directory(&self, at).is_some();
             if self.is_sick()
-                || (0..self.log_directories().len()).any(is_impaired)
                 || self.log_directories().iter().any(|it| it.volume.health().is_failed())
             {
                 self.inner.partitions.all().iter().for_each(|it| it.mark_active());
+            }
+            let is_impaired = |at: &usize| impairments::of_directory(&self, *at).is_some();
+            for at in (0..self.log_directories().len()).filter(is_impaired) {
+                let all = self.inner.partitions.all();
+                all.iter().filter(|it| it.directory() == at).for_each(|it| it.mark_active());
             }
             tick::run(&self, elapsed_ms).await;
             self.env().sleep(HEARTBEAT_INTERVAL).await;

@@ -149,11 +149,8 @@ impl<E: Env> Subscription<E> {
     pub(super) fn impairment_report(&self, shard: &Shard<E>) -> Option<ToLeader> {
         let partition = self.partition()?;
         let impairment = impairments::of_directory(shard, partition.directory())?;
-        let now_ns = shard.env().monotonic_ns();
-        let is_known = |(it, ns)| it == impairment && now_ns < ns + IMPAIRMENT_REPORT_NS;
-        if self.phase.get() != Phase::New && self.impairment.get().is_some_and(is_known) {
-            return None;
-        }
+        let now_ns =
+            Some(shard.env().monotonic_ns()).filter(|it| self.must_report(impairment, *it))?;
         self.impairment.set(Some((impairment, now_ns)));
         Some(ToLeader::Impaired {
             topic: partition.id.topic.0,
@@ -364,6 +361,11 @@ impl<E: Env> Inflow for Subscription<E> {
 
     fn is_stalled(&self) -> bool {
         !self.unappended.borrow().is_empty()
+    }
+
+    fn must_report(&self, impairment: Impairment, now_ns: u64) -> bool {
+        let is_known = |(it, ns)| it == impairment && now_ns < ns + IMPAIRMENT_REPORT_NS;
+        self.phase.get() == Phase::New || !self.impairment.get().is_some_and(is_known)
     }
 
     fn wake(self: Rc<Self>) {

@@ -10,7 +10,11 @@ use crate::{
     replica::{LagLimits, Leader},
     shard::{
         Shard,
-        partition::{Partition, events::FaultKind, role::Outflow},
+        partition::{
+            Partition,
+            events::FaultKind,
+            role::{Inflow, Outflow},
+        },
     },
     types::NodeId,
 };
@@ -68,17 +72,21 @@ impl Tick {
             partition.resign();
         }
         let impairment = impairments::of_directory(shard, partition.directory());
+        let must_report = |inflow: &dyn Inflow| {
+            impairment.is_some_and(|it| inflow.must_report(it, shard.env().monotonic_ns()))
+        };
         match partition.subscription() {
             None if !partition.leads() => shard.update_role(partition, &replicator.image()),
-            Some(subscription) if subscription.is_stalled() || impairment.is_some() => {
-                subscription.wake()
-            }
+            Some(it) if it.is_stalled() || must_report(&*it) => it.wake(),
             _ => {}
         }
         let offsets = partition.log().offsets();
         let proposal = partition.update_leader(|leader, feeds| {
             let (committed, ack_end) = (offsets.high_watermark(), offsets.ack_end());
-            leader.set_impairments(impairment, |node| replicator.impaired.get(partition.id, node));
+            let counts = |node, it| impairments::counts(shard, partition.id, node, it);
+            let own = impairment.filter(|it| counts(shard.image().node_id(), *it));
+            let reported = |node| replicator.impaired.get(partition.id, node);
+            leader.set_impairments(own, |node| reported(node).filter(|it| counts(node, *it)));
             let pace = &mut replicator.pace.borrow_mut();
             let proposal = leader.tick(elapsed_ms, committed, ack_end, limits, pace).cloned();
             self.lag_ms = leader.longest_lag_ms().max(self.lag_ms);

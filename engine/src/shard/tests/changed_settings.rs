@@ -51,6 +51,7 @@ const TABLE: &[(Effect, &str)] = &[
          min.compaction.lag.ms=7 producer.id.expiration.ms=7 retention.bytes=7 retention.ms=7
          segment.bytes=7000000 segment.index.bytes=700 segment.ms=7",
     ),
+    (Reaches(|shard, _| log_of(shard).roll_jitter_ms().to_string()), "segment.jitter.ms=7"),
     (
         Reaches(topic_settings),
         "compression.gzip.level=7 compression.type=lz4 compression.zstd.level=7

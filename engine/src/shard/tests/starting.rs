@@ -48,7 +48,8 @@ fn a_running_shard_creates_several_partitions_at_a_time() {
     while world.sim.run(1) {
         most = most.max(world.sim.operations_under_way());
     }
-    assert_eq!(most, limits::CREATED_AT_ONCE);
+    // One more partition prepares its first file.
+    assert_eq!(most, limits::CREATED_AT_ONCE + 1);
     assert_eq!(world.shard.inner.partitions.all().len(), 21);
 }
 

@@ -62,6 +62,8 @@ pub enum Fault {
     SlowElection,
     /// Aimed: one node gets slow fsyncs, and must keep only what no other node can lead.
     SlowNode,
+    /// Aimed: one node gets fsyncs of 200 ms, and must leave the ISRs that can do without it.
+    SlowerThanPeers,
     /// Aimed: one node of a healthy cluster gets sick, and the others must go on in time.
     OneSickNode(Sickness, Target),
     /// Aimed: a node of a healthy cluster gets a flipped bit or loses a file.
@@ -169,6 +171,7 @@ impl World {
             Fault::Sickness => self.sicken_any(at),
             Fault::Slowness => self.slow_down(),
             Fault::SlowNode => self.observe_slow_node(at)?,
+            Fault::SlowerThanPeers => self.observe_slower_disk(at)?,
             Fault::SlowCluster => self.observe_slowness()?,
             Fault::SlowElection => self.observe_slow_election()?,
             Fault::OneSickNode(sickness, target) => self.observe_sickness(sickness, target)?,

@@ -18,6 +18,7 @@ pub const UNREADABLE: &str = "no progress: reads have paused";
 const SYNC_MS: [(usize, usize); 3] = [(600, 3_000), (600, 3_000), (300, 2_000)];
 
 const OBSERVED_MS: usize = 30_000;
+const SLOW_DISK_FOUND_MS: usize = 8_000;
 const READ_PAUSE_MS: usize = 2_000;
 
 /// Segments roll every few seconds here, so a write may wait for several fsyncs in a row.
@@ -89,6 +90,30 @@ impl World {
         }
         self.run_until("replicated partitions leave the slow node", |world| {
             (0..world.loads.len()).filter_map(|it| world.state(it)).all(|it| it.1.leader != node)
+        })
+    }
+
+    pub(super) fn observe_slower_disk(&mut self, at: usize) -> Result<(), String> {
+        self.await_health()?;
+        let node = NodeId(i32::try_from(at + 1).expect("small"));
+        self.say(format_args!("every fsync of node {} takes 200 ms", node.0));
+        self.machines[at].set_sync_ms(Some((200, 200)));
+        self.run_at_most(SLOW_DISK_FOUND_MS, |it| it.has_isrs_for_slow(node))?;
+        self.run_at_most(OBSERVED_MS, |it| !it.has_isrs_for_slow(node))?;
+        if !self.has_isrs_for_slow(node) {
+            return Err(format!("wrong ISRs for the slow node {}: {}", node.0, Summary(self)));
+        }
+        self.await_acknowledgements()?;
+        self.await_health()
+    }
+
+    /// Whether each ISR has all replicas but the `slow` one, and that one only if it is needed.
+    fn has_isrs_for_slow(&self, slow: NodeId) -> bool {
+        let Some(image) = &self.image else { return false };
+        self.loads.iter().all(|load| {
+            let (_, state) = load.state(image).expect("the topic exists");
+            let is_needed = state.replicas.len() <= load.min_isr(image).max(2);
+            state.replicas.iter().all(|it| state.isr.contains(it) == (*it != slow || is_needed))
         })
     }
 

@@ -114,7 +114,7 @@ fn a_browser_says_what_the_lag_omits_and_which_settings_have_no_effect() {
     browser.wait_for_part("#settings", "compact keeps the latest record of each key");
     let rows = browser.texts("#settings tr");
     let row = |name: &str| rows.iter().find(|it| it.starts_with(name)).expect(name);
-    assert!(row("segment.jitter.ms").contains("No effect in Millrace."));
+    assert!(row("preallocate").contains("No effect in Millrace."));
     assert!(!row("segment.ms").contains("No effect"));
     browser.click("[data-tab=acls]");
     browser.wait_for_part("#acls-pages", "set authorizer.class.name");

@@ -26,8 +26,9 @@ enum Phase {
 pub(crate) struct NextFile {
     phase: Phase,
     prepared: Option<PreparedFile>,
-    /// The base of the last segment during which there was no space for the file.
-    failed_during: Option<Offset>,
+    /// The base of the last segment during which there was no space for the file, and whether its
+    /// roll was due then.
+    failed_during: Option<(Offset, bool)>,
     has_new_deferral: bool,
     /// `segment.jitter.ms`, for which the released settings of a log have no field.
     jitter_ms: i64,
@@ -72,19 +73,29 @@ impl NextFile {
     }
 
     /// Notes the result of an attempt while the segment at `active` took the appends.
-    pub(crate) fn end_creating(&mut self, active: Offset, prepared: Option<PreparedFile>) {
+    pub(crate) fn end_creating(
+        &mut self,
+        active: Offset,
+        is_due: bool,
+        prepared: Option<PreparedFile>,
+    ) {
         assert_eq!(self.phase, Phase::Creating, "the attempt has begun");
         (self.phase, self.prepared) = (Phase::Waiting, prepared);
-        self.failed_during = prepared.is_none().then_some(active);
+        self.failed_during = prepared.is_none().then_some((active, is_due));
     }
 
     pub(crate) fn is_creating(&self) -> bool {
         self.phase == Phase::Creating
     }
 
-    /// Whether the segment after the one at `active` must create its file itself.
+    /// Whether an attempt has failed while the segment at `active` took the appends.
     pub(crate) fn has_failed_during(&self, active: Offset) -> bool {
-        self.failed_during == Some(active)
+        self.failed_during.is_some_and(|(base, _)| base == active)
+    }
+
+    /// Whether the segment after the one at `active` must create its file itself.
+    pub(crate) fn has_failed_when_due(&self, active: Offset) -> bool {
+        self.failed_during == Some((active, true))
     }
 
     pub(crate) fn prepared(&self) -> Option<PreparedFile> {

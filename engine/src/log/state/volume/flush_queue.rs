@@ -30,7 +30,7 @@ pub(crate) struct FlushQueue<E: Env> {
     has_work: Event,
     /// A flush waits for the writes that have a turn, or is in flight. No other write gets one.
     holds_writes: Cell<bool>,
-    bulk_writes: Cell<usize>,
+    large_writes: Cell<usize>,
     turn_changed: Event,
 }
 
@@ -39,8 +39,8 @@ pub(crate) struct WriteTurn<'a, E: Env>(&'a FlushQueue<E>);
 
 impl<E: Env> Drop for WriteTurn<'_, E> {
     fn drop(&mut self) {
-        self.0.bulk_writes.update(|count| count - 1);
-        if self.0.bulk_writes.get() == 0 {
+        self.0.large_writes.update(|count| count - 1);
+        if self.0.large_writes.get() == 0 {
             self.0.turn_changed.notify();
         }
     }
@@ -64,7 +64,7 @@ impl<E: Env> FlushQueue<E> {
             phase: Cell::new(Phase::NotSpawned),
             has_work: Event::default(),
             holds_writes: Cell::new(false),
-            bulk_writes: Cell::new(0),
+            large_writes: Cell::new(0),
             turn_changed: Event::default(),
         }
     }
@@ -82,14 +82,14 @@ impl<E: Env> FlushQueue<E> {
     /// Waits for the turn of a write.
     pub(crate) async fn write_turn(&self) -> WriteTurn<'_, E> {
         self.turn_changed.wait_for(|| (!self.holds_writes.get()).then_some(())).await;
-        self.bulk_writes.update(|count| count + 1);
+        self.large_writes.update(|count| count + 1);
         WriteTurn(self)
     }
 
     /// Waits for the writes that have a turn, so that one flush covers them all.
     pub(crate) async fn flush_turn(&self) -> FlushTurn<'_, E> {
         self.holds_writes.set(true);
-        self.turn_changed.wait_for(|| (self.bulk_writes.get() == 0).then_some(())).await;
+        self.turn_changed.wait_for(|| (self.large_writes.get() == 0).then_some(())).await;
         FlushTurn(self)
     }
 

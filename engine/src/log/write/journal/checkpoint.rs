@@ -92,7 +92,11 @@ impl<E: Env> Checkpoint<E> {
 }
 
 async fn write<E: Env>(members: &[Member<E>]) {
-    reach(members, |state| state.writer.position(), writer::kick).await;
+    let start = |log: &Rc<Shared<E>>| {
+        let awaits_file = log.state.borrow().is_journaled_without_file();
+        if awaits_file { flush::request(log) } else { writer::kick(log) }
+    };
+    reach(members, |state| state.writer.position(), start).await;
 }
 
 /// Completes when the members' bytes are durable in their segments, or their logs have failed.

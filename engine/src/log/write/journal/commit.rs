@@ -6,13 +6,7 @@
 
 use std::{io, path::PathBuf, rc::Rc, time::Duration};
 
-use super::{
-    bypass,
-    checkpoint::Checkpoint,
-    deferred, files,
-    growth::{self, Filling},
-    revocation::Revoking,
-};
+use super::{bypass, checkpoint::Checkpoint, deferred, files, growth, revocation::Revoking};
 use crate::{
     error::Error,
     io::{
@@ -22,9 +16,9 @@ use crate::{
         scheduler::{Grant, IoClass, Request, Shortcut},
     },
     limits::{
-        BACKLOG_BYTES, BULK_WRITE_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_GATHER_BELOW_BYTES,
-        JOURNAL_GATHER_MAX_NS, JOURNAL_GROUP_BYTES, JOURNAL_RECORD_BYTES,
-        JOURNAL_SMALL_ENTRY_BYTES, REQUEST_COST_MIN_BYTES, SLOW_COMMIT_NS,
+        BACKLOG_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_GATHER_BELOW_BYTES, JOURNAL_GATHER_MAX_NS,
+        JOURNAL_GROUP_BYTES, JOURNAL_RECORD_BYTES, JOURNAL_SMALL_ENTRY_BYTES, LARGE_WRITE_BYTES,
+        REQUEST_COST_MIN_BYTES, SLOW_COMMIT_NS,
     },
     log::{
         format::{
@@ -78,8 +72,7 @@ struct Committer<E: Env> {
     /// The header of the previous generation, and the end of its records.
     previous: (Header, usize),
     previous_bytes: usize,
-    /// When the current generation began, and the bytes of its batches.
-    began_ns: u64,
+    /// The bytes of the current generation's batches.
     batch_bytes: u64,
     revoking: Revoking,
     /// The logs with entries in the current file. They must live until they are written.
@@ -122,7 +115,6 @@ pub(super) async fn run<E: Env>(volume: Volume<E>, kind: JournalKind, options: J
         position: HEADER_BYTES,
         previous: (headers[1], HEADER_BYTES),
         previous_bytes: 0,
-        began_ns: volume.env().monotonic_ns(),
         batch_bytes: 0,
         revoking: Revoking::default(),
         members: Vec::new(),
@@ -199,8 +191,7 @@ impl<E: Env> Committer<E> {
     /// Goes on in the other file, and begins the checkpoint of this one.
     fn switch(&mut self) {
         let (kind, full) = (self.kind, self.current());
-        let (logs, now_ns) = (self.members.len(), self.volume.env().monotonic_ns());
-        let lasted_ms = (now_ns - std::mem::replace(&mut self.began_ns, now_ns)) / 1_000_000;
+        let logs = self.members.len();
         let batch_bytes = std::mem::take(&mut self.batch_bytes);
         self.journal().share_among(logs, batch_bytes);
         (self.previous, self.previous_bytes) =
@@ -215,8 +206,7 @@ impl<E: Env> Committer<E> {
         self.journal().switch();
         self.file_bytes = in_memory(self.files[self.current()].capacity());
         if kind == JournalKind::Synced {
-            let bytes = self.previous.1 as u64;
-            growth::start(&self.volume, &file, &Filling { logs, bytes, lasted_ms });
+            growth::start(&self.volume, &file, logs, self.previous.1 as u64);
         }
         let before = self.paced.replace(Checkpoint::new(members, file, kind, header));
         assert!(before.is_none(), "one checkpoint runs at a time");
@@ -381,7 +371,7 @@ impl<E: Env> Committer<E> {
         // A write to a segment is all that these need, so a copy would gain them little.
         let is_bulk =
             kind == JournalKind::Cached && group_bytes().sum::<u64>() > JOURNAL_GROUP_BYTES;
-        let entry_max = if is_bulk { BULK_WRITE_BYTES } else { u64::MAX };
+        let entry_max = if is_bulk { LARGE_WRITE_BYTES } else { u64::MAX };
         let record_bytes = JOURNAL_RECORD_BYTES.min(self.file_bytes - self.position);
         let record_bytes = record_bytes.saturating_sub(RECORD_OVERHEAD_BYTES);
         let mut free_bytes = record_bytes;

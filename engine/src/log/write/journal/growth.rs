@@ -1,6 +1,6 @@
 //! Lets the synced journal grow with the number of its logs.
 //!
-//! A checkpoint costs each log a write, and on some file systems an fsync. With a journal of a fixed
+//! A checkpoint costs each log a write, and usually an fsync. With a journal of a fixed
 //! size, ten times the logs would therefore make the same load cost ten times the requests.
 
 use std::{io, rc::Rc};
@@ -8,35 +8,25 @@ use std::{io, rc::Rc};
 use super::files;
 use crate::{
     error::Error,
-    io::{Disk, DiskFile, Env, FlushScope},
-    limits::{
-        JOURNAL_BYTES_PER_LOG, JOURNAL_FREE_SPACE_TIMES, JOURNAL_GROWTH_STEP_BYTES,
-        PERIODIC_CHECK_INTERVAL_MS,
-    },
+    io::{Disk, DiskFile, Env},
+    limits::{JOURNAL_BYTES_PER_LOG, JOURNAL_FREE_SPACE_TIMES, JOURNAL_GROWTH_STEP_BYTES},
     log::state::{
         tasks::journaled::JournalKind,
         volume::{Volume, journal::JournalFile},
     },
 };
 
-/// What a generation has held.
-pub(super) struct Filling {
-    pub(super) logs: usize,
-    pub(super) bytes: u64,
-    pub(super) lasted_ms: u64,
-}
-
-/// Lengthens the `file` of the generation that has just ended, while the other file is in use.
-pub(super) fn start<E: Env>(volume: &Volume<E>, file: &Rc<JournalFile<E>>, filling: &Filling) {
-    let mut wanted_bytes = filling.logs as u64 * JOURNAL_BYTES_PER_LOG;
-    if volume.disk().flush_scope() == FlushScope::Disk {
-        // One flush serves all logs, and each writes its segment after two periodic checks anyway.
-        let useful = filling.bytes * 2 * PERIODIC_CHECK_INTERVAL_MS / filling.lasted_ms.max(1);
-        wanted_bytes = wanted_bytes.min(useful);
-    }
-    let wanted_bytes = wanted_bytes.min(volume.journal_file_bytes_max());
+/// Lengthens the `file` of the generation that has just ended, while the other file is in use. That
+/// generation has held so many `bytes` of so many `logs`.
+pub(super) fn start<E: Env>(
+    volume: &Volume<E>,
+    file: &Rc<JournalFile<E>>,
+    logs: usize,
+    bytes: u64,
+) {
+    let wanted_bytes = (logs as u64 * JOURNAL_BYTES_PER_LOG).min(volume.journal_file_bytes_max());
     // A checkpoint that was asked for early says nothing about the size.
-    let was_full = filling.bytes > file.capacity() / 2;
+    let was_full = bytes > file.capacity() / 2;
     if !was_full
         || wanted_bytes < file.length() + JOURNAL_GROWTH_STEP_BYTES
         || file.set_growing(true)

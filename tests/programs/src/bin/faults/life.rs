@@ -142,7 +142,8 @@ impl Life<'_> {
             self.tally.cycles += 1;
             self.tally.unanswered += self.producers.iter().map(Producer::unanswered).sum::<usize>();
             self.reboot()?;
-            self.tally.recycled += usize::from(has_recycled_segment(self.data_dir)?);
+            self.tally.recycled += usize::from(has_file(self.data_dir, "*.fence")?);
+            self.tally.prepared += usize::from(has_file(self.data_dir, "*.next")?);
             if self.disk.is_some() && self.random.below(4) == 0 {
                 self.cut_a_start()?;
             }
@@ -327,8 +328,8 @@ impl Life<'_> {
 }
 
 /// Asked of another process: this one serves the disk.
-fn has_recycled_segment(data_dir: &Path) -> Outcome<bool> {
-    Ok(!Command::new("find").arg(data_dir).args(["-name", "*.fence"]).output()?.stdout.is_empty())
+fn has_file(data_dir: &Path, pattern: &str) -> Outcome<bool> {
+    Ok(!Command::new("find").arg(data_dir).args(["-name", pattern]).output()?.stdout.is_empty())
 }
 
 fn on_medium<T>(disk: Option<&Disk>, act: impl FnOnce(&mut Medium) -> T) -> Option<T> {

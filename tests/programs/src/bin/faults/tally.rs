@@ -25,6 +25,8 @@ pub struct Tally {
     pub unflushed: usize,
     /// Faults that left a segment in a recycled file.
     pub recycled: usize,
+    /// Faults that left a file which was prepared for a roll or a first write.
+    pub prepared: usize,
     lost: usize,
     doubled: usize,
     corrupt: usize,
@@ -42,13 +44,14 @@ impl Tally {
         }
     }
 
-    fn columns(&mut self) -> [(&'static str, &mut usize); 9] {
+    fn columns(&mut self) -> [(&'static str, &mut usize); 10] {
         [
             ("cycles", &mut self.cycles),
             ("records", &mut self.records),
             ("unanswered", &mut self.unanswered),
             ("unflushed", &mut self.unflushed),
             ("recycled", &mut self.recycled),
+            ("prepared", &mut self.prepared),
             ("lost", &mut self.lost),
             ("doubled", &mut self.doubled),
             ("corrupt", &mut self.corrupt),
