@@ -1,4 +1,4 @@
-//! Slows down and counts the fsyncs of a cluster's nodes with a preloaded library, which needs no root.
+//! Slows down and counts the fsyncs of nodes with a preloaded library, which needs no root.
 
 use std::{fs, path::PathBuf, process::Command};
 

@@ -1,8 +1,10 @@
 //! Rolls, first writes and moves make no acknowledgement wait, and cost few fsyncs.
 
 use std::{
-    fs,
+    fs::{self, File},
     net::SocketAddr,
+    os::unix::fs::FileExt,
+    path::PathBuf,
     thread,
     time::{Duration, Instant, SystemTime},
 };
@@ -45,21 +47,41 @@ fn write_to_all(leader: SocketAddr, topic: &str, partitions: usize, time: System
     }
 }
 
-fn count_files(cluster: &mut Cluster, node: i32, partition: &str, suffix: &str) -> usize {
+fn files(cluster: &mut Cluster, node: i32, partition: &str, suffix: &str) -> Vec<PathBuf> {
     let files = fs::read_dir(cluster.node(node).data_dir().join(partition)).into_iter().flatten();
-    files.flatten().filter(|it| it.file_name().to_string_lossy().ends_with(suffix)).count()
+    files
+        .flatten()
+        .map(|it| it.path())
+        .filter(|it| it.to_string_lossy().ends_with(suffix))
+        .collect()
+}
+
+/// Whether one of these files has other bytes than zeros at `position`.
+fn is_written(files: &[PathBuf], position: u64) -> bool {
+    files.iter().flat_map(File::open).any(|file| {
+        let mut bytes = [0; 32];
+        file.read_exact_at(&mut bytes, position).is_ok() && bytes != [0; 32]
+    })
 }
 
 /// Creates a topic that node 1 leads, and writes to it until every node commits to a journal.
 fn create_busy_topic(cluster: &mut Cluster, partitions: usize, time: SystemTime) {
-    cluster.create_topic("busy", &vec![&ALL[..]; partitions], &[]);
+    cluster.create_topic("busy", &vec![&ALL[..]; partitions], &[("retention.ms", "-1")]);
     let leader = cluster.node(1).address();
-    eventually("all nodes have journals", || {
+    eventually("all nodes use journals", || {
         write_to_all(leader, "busy", partitions, time);
-        let has_journal = |node| count_files(cluster, node, "", ".manifest") > 0;
-        ALL.into_iter().all(has_journal).then_some(())
+        let has_record = |node| is_written(&files(cluster, node, "", ".journal"), 4_096);
+        ALL.into_iter().all(has_record).then_some(())
     });
-    (0..2).for_each(|_| write_to_all(leader, "busy", partitions, time));
+    for (node, partition) in replicas(partitions) {
+        eventually("the first segment is written", || {
+            is_written(&files(cluster, node, &partition, ".log"), 0).then_some(())
+        });
+    }
+}
+
+fn replicas(partitions: usize) -> impl Iterator<Item = (i32, String)> {
+    (0..partitions).flat_map(|index| ALL.map(|node| (node, format!("busy-{index}"))))
 }
 
 fn check_roll(partitions: usize, settings: &[(&str, &str)]) {
@@ -70,9 +92,8 @@ fn check_roll(partitions: usize, settings: &[(&str, &str)]) {
     disks.holding_directories(&ALL, || {
         (0..2).for_each(|_| write_to_all(leader, "busy", partitions, now));
     });
-    for (node, index) in ALL.into_iter().flat_map(|node| (0..partitions).map(move |it| (node, it)))
-    {
-        let mut count = |suffix| count_files(&mut cluster, node, &format!("busy-{index}"), suffix);
+    for (node, partition) in replicas(partitions) {
+        let mut count = |suffix| files(&mut cluster, node, &partition, suffix).len();
         eventually("the segment is rolled and sealed", || {
             ((count(".log"), count(".seal")) == (2, 1)).then_some(())
         });
@@ -102,7 +123,7 @@ fn the_first_writes_to_a_topic_wait_for_no_new_file() {
     cluster.create_topic("last", &[&ALL], &[]);
     for node in ALL {
         eventually("a file is prepared", || {
-            (count_files(&mut cluster, node, "last-0", ".next") == 1).then_some(())
+            (files(&mut cluster, node, "last-0", ".next").len() == 1).then_some(())
         });
     }
     let leader = cluster.node(1).address();

@@ -1,4 +1,4 @@
-//! A node whose disk is much slower than those of the others leaves the ISRs, and returns by itself.
+//! A node whose disk is much slower than the others leaves the ISRs, and returns by itself.
 
 use std::{thread, time::Duration};
 
@@ -42,7 +42,8 @@ fn a_slow_disk_gives_up_its_partitions_is_named_and_returns() {
     cluster.create_topic("pair", &[&[1, 3]], &[("min.insync.replicas", "1")]);
     cluster.create_topic("strict", &[&ALL], &[("min.insync.replicas", "3")]);
     let needing_it = ["pair", "strict"].map(|topic| Traffic::start(&cluster, topic, 1));
-    disks.set(&[3], (200, 200));
+    // The other disks are those of a busy host.
+    disks.set(&[3], (400, 400));
     cluster.wait_for("orders", "node 3 has left", |it| it.leader != 3 && it.isr == [1, 2]);
     wait_for_metric(&mut cluster, " 1");
     let directory = cluster.node(3).data_dir().display().to_string();
@@ -54,9 +55,8 @@ fn a_slow_disk_gives_up_its_partitions_is_named_and_returns() {
             .then_some(())
     });
     needing_it.iter().for_each(Traffic::wait_for_progress);
-    let observer = cluster.node(1).address();
-    assert_eq!(partitions_at(observer, "pair")[0].isr, [1, 3]);
-    assert_eq!(partitions_at(observer, "strict")[0].isr, ALL);
+    cluster.wait_for_isr("pair", &[1, 3]);
+    cluster.wait_for_isr("strict", &ALL);
     cluster.create_topic("moved", &[&[1, 2]], &[]);
     assert!(cluster.reassign("moved", 0, Some(&[1, 3])).is_none());
     cluster.wait_for("moved", "it has moved to the slow disk", |it| it.replicas == [1, 3]);

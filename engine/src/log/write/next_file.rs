@@ -110,6 +110,7 @@ async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset) {
 async fn prepare<E: Env>(shared: &Rc<Shared<E>>, active: Offset) {
     shared.state.borrow_mut().tasks.next_file.begin_creating();
     let from = shared.state.borrow().offsets.log_end();
+    assert!(from >= active, "the file is for a later segment, or for the empty first one");
     let is_due = roll::is_overdue(shared, &shared.state.borrow());
     let prepared = match create(shared, from, is_due).await {
         Ok(prepared) => prepared,

@@ -1,8 +1,8 @@
 //! Decides when the active segment ends, and begins the next one. It does no I/O.
 //!
 //! The rules are Kafka's (`LogSegment.shouldRoll`), and those of a recycled file. But thousands of
-//! logs reach `segment.ms` together, so a busy log goes on in its segment until [`super::next_file`]
-//! rolls it. Every other limit applies at once.
+//! logs reach `segment.ms` together, so a busy log goes on in its segment until
+//! [`super::next_file`] rolls it. Every other limit applies at once.
 
 use std::hash::{Hash, Hasher};
 

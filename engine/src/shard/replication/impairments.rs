@@ -15,7 +15,7 @@ use crate::{
     types::{Impairment, NodeId, TopicPartition},
 };
 
-/// The state of this node's log directory `at`. It is `None` until all nodes understand the reports.
+/// The state of this node's log directory `at`. It is `None` until all nodes know the reports.
 pub(super) fn of_directory<E: Env>(shard: &Shard<E>, at: usize) -> Option<Impairment> {
     let volume = &shard.log_directories()[at].volume;
     let is_full = volume.is_out_of_space() && shard.replicator().vitals.is_full();

@@ -200,9 +200,9 @@ impl Diagnosis {
         let message = format!(
             "Log directory {dir} of broker {id} is much slower than those of other brokers."
         );
-        let advice = "Its replicas stay out of the ISRs that can do without them, and return when it \
-                      is fast again. Check the disk, its limits and other processes that use it. \
-                      If it is meant to be slower, raise millrace.disk.slow.min.ms on that broker.";
+        let advice = "Its replicas stay out of the ISRs that can do without them, and return when \
+                      it is fast again. Check the disk, its limits and other processes that use \
+                      it. If it is meant to be slower, raise millrace.disk.slow.min.ms there.";
         self.add("log_dir_slow", [id], message, advice);
     }
 

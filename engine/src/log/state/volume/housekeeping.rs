@@ -75,6 +75,7 @@ impl<'a, E: Env> Turn<'a, E> {
         if queue.is_taken.replace(true) {
             queue.waiting.borrow_mut()[priority as usize].push_back(Rc::downgrade(&ticket));
         } else {
+            assert!(queue.waiting.borrow().iter().all(VecDeque::is_empty), "no job is overtaken");
             ticket.previous_ns.set(Some(0));
         }
         let mut turn = Self { log, ticket: ticket.clone(), began_ns: None };
@@ -106,7 +107,7 @@ impl<E: Env> Drop for Turn<'_, E> {
         queue.is_taken.set(next.is_some());
         if let Some(next) = next {
             let took_ns = self.began_ns.map_or(0, |ns| self.log.env.monotonic_ns() - ns);
-            next.previous_ns.set(Some(took_ns));
+            assert!(next.previous_ns.replace(Some(took_ns)).is_none(), "a job gets one turn");
             next.granted.notify();
         }
     }

@@ -89,7 +89,7 @@ impl<E: Env> JournalFile<E> {
 
     /// Lets the next generation use the whole file. Returns its length, for the header.
     pub(crate) fn use_length(&self) -> u64 {
-        self.capacity.set(self.length());
+        assert!(self.capacity.replace(self.length()) <= self.length(), "no record is cut off");
         self.length()
     }
 
@@ -273,6 +273,8 @@ impl<E: Env> Journal<E> {
         below: Offset,
         generation: u64,
     ) -> Option<u64> {
+        assert_eq!(self.kind, JournalKind::Synced, "cached blocks reach the disk in any order");
+        assert!(generation <= self.generation(), "only existing entries are revoked");
         let (directory, outcome) = (directory.into(), Cell::new(None));
         let revocation = Rc::new(Revocation { directory, below, generation, outcome });
         self.revocations.borrow_mut().push_back(revocation.clone());

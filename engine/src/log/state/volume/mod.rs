@@ -81,8 +81,7 @@ impl<E: Env> Clone for Volume<E> {
 /// Holds its logs weakly, because each log holds its volume.
 struct Inner<E: Env> {
     env: E,
-    disk: StickyDisk<E::Disk>,
-    disk_for_commits: StickyDisk<E::Disk>,
+    disks: Disks<E>,
     members: RefCell<Vec<Weak<Shared<E>>>>,
     journals: Journals<E>,
     memory: Memory<E>,
@@ -93,6 +92,12 @@ struct Inner<E: Env> {
     queues: Queues<E>,
     shortages: Shortages,
     member: Member,
+}
+
+/// One disk, with each of its pools of threads.
+struct Disks<E: Env> {
+    general: StickyDisk<E::Disk>,
+    for_commits: StickyDisk<E::Disk>,
 }
 
 /// Refusals of appends for lack of space or descriptors.
@@ -156,8 +161,7 @@ impl<E: Env> Volume<E> {
         let disk = StickyDisk::new(disk, health, env.clone());
         let inner = Inner {
             clock_guard: ClockGuard::new(&env),
-            disk_for_commits: disk.for_commits(),
-            disk,
+            disks: Disks { for_commits: disk.for_commits(), general: disk },
             env,
             members: RefCell::default(),
             journals: Journals {
@@ -253,12 +257,12 @@ impl<E: Env> Volume<E> {
     /// The disk, which nothing is written to once it has failed.
     #[must_use]
     pub fn disk(&self) -> &StickyDisk<E::Disk> {
-        &self.inner.disk
+        &self.inner.disks.general
     }
 
     /// The same disk, for the calls that a commit may wait for.
     pub(in crate::log) fn disk_for_commits(&self) -> &StickyDisk<E::Disk> {
-        &self.inner.disk_for_commits
+        &self.inner.disks.for_commits
     }
 
     /// The queue of the jobs that create and seal files.
@@ -269,7 +273,7 @@ impl<E: Env> Volume<E> {
     /// The disk's sticky failure.
     #[must_use]
     pub fn health(&self) -> &DiskHealth {
-        self.inner.disk.health()
+        self.inner.disks.general.health()
     }
 
     /// See [`ClockGuard::jump`].

@@ -249,6 +249,7 @@ impl<E: Env> Committer<E> {
             self.buffer.clear();
             header.encode_record(entries, &mut self.buffer);
             let (at, bytes) = (*position as u64, header.stored_bytes(self.buffer.len()));
+            assert!(*position >= HEADER_BYTES, "a revocation follows the header");
             if *position + bytes <= if is_current { self.file_bytes } else { self.previous_bytes } {
                 *position += bytes;
                 file.file.write_journal(&[self.buffer.io_range(0..bytes)], at, true).await?;
