@@ -39,13 +39,15 @@ start_nodes() {
 
 stop_nodes() { for node in 1 2 3; do stop "node-$node"; done; }
 
-# Seconds of warm-up, seconds of measurement.
+# Seconds of warm-up, seconds of measurement. OUT/loads.txt says if a load has missed its schedule.
 load() {
   "$millrace" bench load -b 127.0.0.1:9592 --topic load --rate "$rate" --warmup "$1" --yes --allow-used-topic \
-    --duration "$2" --key-distribution random --record-key-range 100000 > "$out/load.txt"
+    --duration "$2" --key-distribution random --record-key-range 100000 2>&1 |
+    tee -a "$out/loads.txt" > "$work/load" ||
+    grep -q ' 0 failed' "$work/load" || fail "the load has failed: $(tail "$work/load")"
 }
 
-median() { grep -m1 -oP 'p50 +\K[\d.]+ ?\S+' "$out/load.txt"; }
+median() { grep -oP '^ack +p50 \K[\d.]+' "$work/load"; }
 
 all_ticks() {
   local node sum=0
@@ -72,14 +74,15 @@ part_disks() {
   load 0 "$duration"
   row 'fsyncs per 100 records' \
     "$(cat "$work"/disk-*.count | wc -c | awk -v all=$((rate * duration)) '{ print 100 * $1 / all }')"
-  row 'calm median' "$(median)"
+  row 'calm median, ms' "$(median)"
   echo 200 200 > "$work/disk-3"
   load 5 "$duration"
-  row 'median with a slow disk' "$(median)"
+  row 'median with a slow disk, ms' "$(median)"
   stop_nodes
 }
 
 for part in "${parts[@]}"; do
   [[ $part =~ ^(cpu|disks)$ ]] || fail 'usage: housekeeping.sh OUT [cpu|disks]...'
-  "part_$part" > >(tee -a "$out/housekeeping.tsv")
-done
+  "part_$part"
+done > "$out/housekeeping.tsv"
+cat "$out/housekeeping.tsv"

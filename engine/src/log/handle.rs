@@ -155,6 +155,8 @@ impl<E: Env> Log<E> {
     /// Declares that no acknowledgement waits for this replica until it has the records before
     /// `end`. Their writes take only what commits leave of the disk. Offset 0 takes that back.
     pub(crate) fn catch_up_to(&self, end: Offset) {
+        // Records that are only in the journal so far are no backlog.
+        let end = if self.offsets().ack_end() >= end { Offset(0) } else { end };
         if self.shared.state.borrow_mut().writer.catch_up_to(end) {
             self.shared.changed.notify();
         }

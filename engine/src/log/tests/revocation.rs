@@ -79,6 +79,17 @@ fn truncated_batches_stay_away_whichever_file_of_the_journal_has_them() {
     }
 }
 
+#[test]
+fn a_follower_whose_records_are_only_in_the_journal_does_not_catch_up() {
+    let world = start(Sim::new(FILE_SYNC_SEED));
+    let logs: Vec<_> = (0..10).map(|index| open(&world, index)).collect();
+    (0..3).for_each(|_| append_to_all(&world, &logs, b"value"));
+    logs.iter().for_each(|log| log.catch_up_to(end(log)));
+    let before = world.sim.disk().syncs();
+    append_to_all(&world, &logs, b"value");
+    assert_eq!(world.sim.disk().syncs() - before, 1);
+}
+
 /// The fsyncs for 16 MB in records of 1 KB, once the journal has had time to grow.
 fn syncs_for_a_load(logs: usize, file_bytes_max: u64) -> u64 {
     let mut world = World::new(Sim::new(FILE_SYNC_SEED));
