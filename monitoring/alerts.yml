@@ -150,7 +150,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.log_dir }} on {{ $labels.instance }} is much slower than the disks of other nodes"
-          description: "Its replicas have left their ISRs. Check the disk and other processes that use it."
+          description: "Its replicas leave the ISRs that can do without them, from protocol level 9 on. Check the disk and other processes that use it."
 
       - alert: MillraceDiskAlmostFull
         expr: millrace_disk_free_bytes / millrace_disk_size_bytes < 0.1

@@ -145,7 +145,7 @@ impl Controller {
                 false
             }
             Some(Ok(planned)) => {
-                drain_leaders(&self.node, &self.metadata.image(), &planned.image()).await;
+                drain_leaders(&self.node, &self.metadata.image(), planned.image()).await;
                 let deposed =
                     self.node.runtime().wait_for(|| (!self.quorum.is_leader()).then_some(()));
                 crate::io::race(self.quorum.write(change), deposed).await;

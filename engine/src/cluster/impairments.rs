@@ -55,11 +55,12 @@ fn log(path: &Path, change: Change) {
     match change {
         Change::Slow(own, usual) => crate::notice!(
             "millrace: log directory {path} is slow: its commits take {own:.1?}, and those of \
-             other nodes {usual:.1?}; its replicas leave the ISRs that can do without them, and \
+             other nodes {usual:.1?}; unless an upgrade awaits `millrace cluster \
+             finalize-upgrade`, its replicas leave the ISRs that can do without them, and \
              return when it is fast again; check the disk and other processes that use it"
         ),
         Change::Recovered => crate::notice!(
-            info: "millrace: log directory {path} is no longer slower than those of other nodes"
+            info: "millrace: log directory {path} is no longer slow, or is idle"
         ),
     }
 }

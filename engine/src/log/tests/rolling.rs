@@ -125,8 +125,8 @@ fn jitter_spreads_the_rolls_over_its_range() {
 #[test]
 fn a_crash_at_any_step_of_a_prepared_roll_loses_nothing() {
     let mut replayed_renames = 0;
-    for (steps, is_kill) in (0..400).flat_map(|steps| [(steps, false), (steps, true)]) {
-        let seed = SEED + steps as u64;
+    for (steps, is_kill) in (0..400_u64).flat_map(|steps| [(steps, false), (steps, true)]) {
+        let seed = SEED + steps;
         let world = start(Sim::new(seed));
         let (log, _) = world.open(&Settings { segment_bytes: 2_000, ..settings(4_000) });
         // In turn, a roll by time and one by size.

@@ -200,9 +200,11 @@ impl Diagnosis {
         let message = format!(
             "Log directory {dir} of broker {id} is much slower than those of other brokers."
         );
-        let advice = "Its replicas stay out of the ISRs that can do without them, and return when \
-                      it is fast again. Check the disk, its limits and other processes that use \
-                      it. If it is meant to be slower, raise millrace.disk.slow.min.ms there.";
+        let advice = "Check the disk, its limits and other processes that use it. Its replicas \
+                      stay out of the ISRs that can do without them, unless an upgrade awaits \
+                      `millrace cluster finalize-upgrade`. They return from 10 s to 5 min after \
+                      it is fast again. If it is meant to be slower, raise \
+                      millrace.disk.slow.min.ms on that broker.";
         self.add("log_dir_slow", [id], message, advice);
     }
 
