@@ -177,10 +177,12 @@ impl<E: Env> Shard<E> {
         }
         let version = image.version();
         self.inner.applied.retired.reach(self.postbox(), version);
-        // Logs obey this setting of the broker beside those of their topic.
-        let expiration_ms = |image: &Image| image.config().producer_id_expiration_ms;
-        let all =
-            before.version() == image.version() || expiration_ms(before) != expiration_ms(image);
+        // Logs obey these settings of the broker, whose changes leave their topic as it is.
+        let of_broker = |image: &Image| {
+            let config = image.config();
+            (config.producer_id_expiration_ms, config.segment_jitter_ms(&Default::default()))
+        };
+        let all = before.version() == image.version() || of_broker(before) != of_broker(image);
         let changed: Vec<_> = if all {
             image.topics().collect()
         } else {
