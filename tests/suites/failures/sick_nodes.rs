@@ -143,7 +143,8 @@ fn a_frozen_controller_gives_up_the_quorum_and_its_partitions_and_comes_back() {
     assert_short_pause(&traffic);
 
     let address = rig.address(sick);
-    assert!(partitions_at(address, "orders").iter().all(|it| it.leader != sick));
+    // A sick node copies the metadata from the controller, so it learns the new leader later.
+    rig.wait_at(sick, "orders", |it| it.leader > 0 && it.leader != sick);
     assert_quick_start(address, "greetings");
     rig.wait_at(sick, "greetings", |it| it.leader > 0 && it.leader != sick);
     // librdkafka keeps asking the broker that it is connected to.
