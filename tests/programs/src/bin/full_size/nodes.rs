@@ -116,9 +116,9 @@ impl Nodes {
             node.launch_with(&["sh", "-c", r#"echo $$ > "$0" && exec "$@""#, procs.to_str()?]);
             configure(node, run, percent);
             if run == Run::BacklogBasic {
-                // Three volumes would not fit in memory.
-                let backing = fresh_folder("backing");
-                volumes.push(Volume::attach(node, Model::BASIC, VOLUME_MIB, backing.path())?);
+                // On the host's disk, each `sync` of another process would stall the volumes.
+                let backing = Path::new("/dev/shm");
+                volumes.push(Volume::attach(node, Model::BASIC, VOLUME_MIB, backing)?);
             }
             usages.push(Usage { cgroup, peak_resident_bytes: 0, pages: vec![String::new()] });
         }
