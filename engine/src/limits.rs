@@ -322,6 +322,12 @@ pub const LISTED_AT_A_TIME: usize = 1_000;
 /// A response that is half full takes no more records after this many batches did not fit.
 pub(crate) const FETCH_MISFITS_MAX: usize = 4;
 
+/// The most batches, or results of batches, in one message between shards.
+pub(crate) const HOP_GROUP_FRAMES_MAX: usize = 64;
+
+/// A request sends the batches that it holds for other shards once they have so many bytes.
+pub(crate) const HOP_GROUP_BYTES: usize = 128 << 10;
+
 /// The bytes of batches that a shard takes from other shards before it yields.
 pub(crate) const MAILBOX_TURN_BYTES: usize = 2 << 20;
 

@@ -219,6 +219,12 @@ pub const DECODED_AT_ONCE_BYTES: usize = 2 << 10;
 /// It finishes the current batch first.
 pub const PRODUCE_TIME_SLICE_NS: u64 = 200_000;
 
+/// The bytes of uncompressed batches after which a Produce request reads the clocks again.
+pub(crate) const PRODUCE_UNTIMED_BYTES: usize = 16 << 10;
+
+/// A smaller batch counts as this many of those bytes.
+pub(crate) const UNTIMED_BATCH_BYTES_MIN: usize = 1 << 10;
+
 /// Faulty records that the answer to one Produce names: as many as it may of one batch, four times.
 /// Further batches are refused without.
 pub const RECORDS_NAMED_PER_PRODUCE: usize = 4 * millrace_engine::limits::RECORD_ERRORS_MAX;

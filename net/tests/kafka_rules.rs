@@ -20,6 +20,8 @@ mod group_offsets;
 mod groups;
 #[path = "kafka_rules/internal_topics.rs"]
 mod internal_topics;
+#[path = "kafka_rules/keyed.rs"]
+mod keyed;
 #[path = "kafka_rules/late_requests.rs"]
 mod late_requests;
 #[path = "kafka_rules/leaders.rs"]

@@ -145,6 +145,28 @@ fn the_journal_costs_one_more_copy_and_no_more_allocations() {
     rig.stop();
 }
 
+#[test]
+fn a_request_costs_no_allocation_for_each_of_its_batches() {
+    if has_passed_alone() {
+        return;
+    }
+    const KEYED_REQUESTS: u64 = 300;
+    for layout in LAYOUTS {
+        let dir = tempfile::tempdir().expect("a directory");
+        let rig = Rig::start_with_journal(dir.path(), layout.shards, 4 << 20);
+        let (connection, partition) = (rig.connect(0), rig.partition_of(layout.owner));
+        let [few, many] = [5, 15].map(|batches| {
+            let frame = frames::produce_to_each(&vec![partition; batches], &frames::batch_of(2, 200));
+            let send = || (0..KEYED_REQUESTS).for_each(|_| drop(connection.call(&frame)));
+            send();
+            (batches as u64, rig.measure(send).into_iter().sum())
+        });
+        let per_batch = allocations_per_record(few, many, KEYED_REQUESTS);
+        assert!(per_batch < 0.5, "{layout:?}: {per_batch} allocations per batch");
+        rig.stop();
+    }
+}
+
 /// Fetches at the tail: the first half of each round waits for the produce that is its other half.
 #[test]
 fn a_waiting_fetch_costs_few_allocations_and_no_copy() {

@@ -2,44 +2,13 @@
 //!
 //! The checksum covers the bytes from the attributes (21) to the end of the batch. CRC-32C is
 //! linear over GF(2): a change of the first bytes changes the result by the checksum of the
-//! difference, shifted over all bytes behind. That shift is a product of polynomials modulo the
-//! CRC's own, and costs one product per set bit of the length; a package's combine squares a
-//! matrix per bit and costs more than a second pass over a batch of usual size.
+//! difference, shifted over all bytes behind.
 
 use super::header::{CHECKED_FROM, HEADER_BYTES};
 use crate::{
-    crc::{crc32c, crc32c_append},
+    crc::{crc32c, crc32c_append, crc32c_combine},
     io::buf::Chain,
 };
-
-/// CRC-32C's polynomial, bits reversed: bit 31 is the coefficient of 1, bit 0 that of x^31.
-const POLYNOMIAL: u32 = 0x82F6_3B78;
-
-/// `x^(8 * 2^k)` modulo the polynomial: a shift by `2^k` bytes.
-const SHIFTS: [u32; 32] = {
-    let mut shifts = [0; 32];
-    let mut power = 1 << 23; // x^8
-    let mut k = 0;
-    while k < shifts.len() {
-        shifts[k] = power;
-        power = multiply(power, power);
-        k += 1;
-    }
-    shifts
-};
-
-/// Product of two polynomials over GF(2) modulo [`POLYNOMIAL`].
-const fn multiply(left: u32, mut right: u32) -> u32 {
-    let mut product = 0;
-    let mut bit = 32;
-    while bit > 0 {
-        bit -= 1;
-        // A mask instead of a branch: the bits are random, so a branch would be mispredicted.
-        product ^= right & (left >> bit & 1).wrapping_neg();
-        right = (right >> 1) ^ (POLYNOMIAL & (right & 1).wrapping_neg());
-    }
-    product
-}
 
 /// The CRC that a batch must carry: over its header from the attributes on and its payload.
 pub fn checksum<'a>(
@@ -71,15 +40,7 @@ pub fn shift_checksum(
     new: &[u8; HEADER_BYTES],
     payload_bytes: u32,
 ) -> u32 {
-    let mut difference = crc32c(checked_head(old)) ^ crc32c(checked_head(new));
-    let mut left = payload_bytes;
-    for shift in SHIFTS {
-        if left & 1 == 1 {
-            difference = multiply(shift, difference);
-        }
-        left >>= 1;
-    }
-    crc ^ difference
+    crc32c_combine(crc32c(checked_head(old)) ^ crc32c(checked_head(new)), crc, payload_bytes)
 }
 
 fn checked_head(header: &[u8; HEADER_BYTES]) -> &[u8] {

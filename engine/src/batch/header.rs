@@ -18,7 +18,7 @@ pub const LENGTH_PREFIX_BYTES: usize = 12;
 pub const MAGIC: i8 = 2;
 
 /// First byte under the CRC: base offset, length, leader epoch, magic and the CRC itself are not.
-pub(super) const CHECKED_FROM: usize = 21;
+pub(crate) const CHECKED_FROM: usize = 21;
 
 const CODEC_MASK: i16 = 0b111;
 const LOG_APPEND_TIME_BIT: i16 = 1 << 3;

@@ -37,6 +37,7 @@ pub use checksum::{checksum, shift_checksum};
 pub use compress::{CodecError, compress, decompress};
 pub use estimate::quick_cap_bytes;
 pub use filter::{Filtered, Remains, filter, for_each_record, is_intact};
+pub(crate) use header::CHECKED_FROM;
 pub(crate) use header::end_of;
 pub use header::{Codec, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, TimestampType};
 pub use legacy::{MAGIC_AT, upgrade_messages};

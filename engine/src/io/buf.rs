@@ -205,6 +205,7 @@ impl Pool {
     }
 }
 
+#[inline]
 fn retain(block: NonNull<Block>) {
     // SAFETY: the caller holds a handle, so the block is alive.
     unsafe { block.as_ref() }.references.fetch_add(1, Ordering::Relaxed);
@@ -266,6 +267,7 @@ impl TailBuf {
         this
     }
 
+    #[inline]
     fn block(&self) -> &Block {
         // SAFETY: this handle keeps the block alive.
         unsafe { self.block.as_ref() }
@@ -285,6 +287,7 @@ impl TailBuf {
 
     /// Bytes this buffer can hold.
     #[must_use]
+    #[inline]
     pub fn capacity(&self) -> usize {
         self.block().capacity
     }
@@ -296,11 +299,13 @@ impl TailBuf {
 
     /// Bytes that still fit.
     #[must_use]
+    #[inline]
     pub fn spare(&self) -> usize {
         self.capacity() - self.length
     }
 
     /// Copies as much of `bytes` as fits behind what is written; returns how many.
+    #[inline]
     pub fn append(&mut self, bytes: &[u8]) -> usize {
         let count = bytes.len().min(self.spare());
         // SAFETY: the target lies in the block behind every slice ever made, so nothing reads it,
@@ -336,6 +341,7 @@ impl TailBuf {
 
     /// Where the kernel may put the next bytes, [`TailBuf::spare`] of them.
     #[must_use]
+    #[inline]
     pub fn spare_pointer(&self) -> *mut u8 {
         // SAFETY: `length` is at most the capacity, so the pointer stays in or just past the block.
         unsafe { self.block().memory.as_ptr().add(self.length) }
@@ -395,6 +401,7 @@ impl TailBuf {
 impl Deref for TailBuf {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         // SAFETY: the first `length` bytes are initialised and no longer written to.
         unsafe { std::slice::from_raw_parts(self.block().memory.as_ptr(), self.length) }
@@ -424,6 +431,7 @@ pub struct Slice {
 }
 
 impl Slice {
+    #[inline]
     fn block(&self) -> &Block {
         // SAFETY: this handle keeps the block alive.
         unsafe { self.block.as_ref() }
@@ -483,6 +491,7 @@ impl Slice {
     ///
     /// Panics when `range` reaches beyond it.
     #[must_use]
+    #[inline]
     pub fn sub(&self, range: Range<usize>) -> Self {
         assert!(range.start <= range.end && range.end <= self.length, "a part stays in its slice");
         retain(self.block);
@@ -493,6 +502,7 @@ impl Slice {
 impl Deref for Slice {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         // SAFETY: this handle keeps the block alive; the range was written before the slice was
         // made and is never written again.

@@ -43,6 +43,12 @@ pub(crate) const ADMIN_TURN_MAX: Duration = Duration::from_secs(1);
 /// The bytes of an incomplete frame that may stay in the shared receive buffers.
 pub const PEER_PINNED_BYTES_MAX: usize = 256 << 10;
 
+/// The record bytes in one frame, unless a batch is larger. A follower reads such a frame in place.
+pub(crate) const PEER_FRAME_RECORD_BYTES: usize = PEER_PINNED_BYTES_MAX / 2;
+
+/// From this size on, deriving a frame's checksum from a batch's CRC is faster than reading it.
+pub(crate) const DERIVED_CHECKSUM_BYTES_MIN: usize = 8 << 10;
+
 /// How long a node waits for a connection to a peer, and for the first bytes of one from a peer.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -28,6 +28,9 @@ pub(crate) const SEGMENT_WRITE_NOW_TIMES: u64 = 4;
 /// A log that commits so many bytes at a time skips the synced journal.
 pub(crate) const DIRECT_COMMIT_BYTES: u64 = 96 << 10;
 
+/// The same for a bulk topic, whose disk is short of bandwidth.
+pub(crate) const DIRECT_BULK_COMMIT_BYTES: u64 = 56 << 10;
+
 /// The same for a log in a recycled file, if one device flush covers all files.
 pub(crate) const DIRECT_RECYCLED_COMMIT_BYTES: u64 = 12 << 10;
 

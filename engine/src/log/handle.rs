@@ -428,6 +428,11 @@ impl<E: Env> Log<E> {
         self.shared.state.borrow().producers.describe_one(id)
     }
 
+    /// Whether it has the state of this producer.
+    pub(crate) fn knows_producer(&self, id: ProducerId) -> bool {
+        self.shared.state.borrow().producers.knows(id)
+    }
+
     /// The number of open transactions.
     #[must_use]
     pub fn open_transactions(&self) -> usize {

@@ -3,7 +3,7 @@
 //! The checksum covers everything, so it also protects the offset and leader epoch of each record
 //! batch, which a batch's own CRC does not. Memory grows only with the bytes that have arrived.
 
-use std::{fmt, rc::Rc};
+use std::{fmt, ops::Range, rc::Rc};
 
 use rkyv::{
     Archive, Deserialize, Serialize,
@@ -15,7 +15,7 @@ use rkyv::{
 };
 
 use crate::{
-    crc::{crc32c, crc32c_append},
+    crc::{crc32c, crc32c_append, crc32c_combine},
     io::{
         buf::{Chain, Slice},
         link::Link,
@@ -71,16 +71,48 @@ impl fmt::Display for FrameError {
 
 /// The bytes of one frame. The payload is not copied.
 pub(crate) fn encode(header: &impl Message, payload: &Chain) -> Chain {
-    let header = header.encode();
-    let length = |bytes: usize| u32::try_from(bytes).expect("limits bound a frame").to_le_bytes();
-    let mut start = [VERSION.to_le_bytes(), length(header.len()), length(payload.len())].concat();
-    let crc = crc32c_append(crc32c(&start), &header);
-    let crc = payload.slices().iter().fold(crc, |crc, slice| crc32c_append(crc, slice));
-    start.extend(crc.to_le_bytes());
-    start.extend_from_slice(&header);
-    let mut frame = Chain::from(Slice::copy_of(&start));
+    let mut frame = Chain::from(encode_start(header, payload, &[]));
     payload.slices().iter().for_each(|slice| frame.push(slice.clone()));
     frame
+}
+
+/// The bytes of a frame before its payload. The `known` parts of the payload, in ascending order
+/// and each with its checksum, are not read.
+pub(crate) fn encode_start(
+    header: &impl Message,
+    payload: &Chain,
+    known: &[(Range<usize>, u32)],
+) -> Slice {
+    let header = header.encode();
+    let length = |bytes: usize| length_field(bytes).to_le_bytes();
+    let mut start = [VERSION.to_le_bytes(), length(header.len()), length(payload.len())].concat();
+    let (mut crc, mut at) = (crc32c_append(crc32c(&start), &header), 0);
+    for (part, checksum) in known {
+        crc =
+            crc32c_combine(read(crc, payload, at..part.start), *checksum, length_field(part.len()));
+        at = part.end;
+    }
+    start.extend(read(crc, payload, at..payload.len()).to_le_bytes());
+    start.extend_from_slice(&header);
+    Slice::copy_of(&start)
+}
+
+fn length_field(bytes: usize) -> u32 {
+    u32::try_from(bytes).expect("limits bound a frame")
+}
+
+/// Continues the checksum `crc` over a part of `bytes`.
+fn read(mut crc: u32, bytes: &Chain, part: Range<usize>) -> u32 {
+    assert!(part.start <= part.end && part.end <= bytes.len(), "the parts of a frame ascend");
+    let mut at = 0;
+    for slice in bytes.slices() {
+        let (start, end) = (part.start.max(at), part.end.min(at + slice.len()));
+        if start < end {
+            crc = crc32c_append(crc, &slice[start - at..end - at]);
+        }
+        at += slice.len();
+    }
+    crc
 }
 
 /// The length of the frame at the start of `bytes`, or `None` while its prefix is incomplete.
@@ -104,9 +136,7 @@ fn prefix_of(bytes: &Chain) -> Option<[u32; 4]> {
 pub(crate) fn decode<T: Message>(frame: &Chain) -> Result<(T, Chain), FrameError> {
     let prefix = prefix_of(frame).filter(|_| length_of(frame) == Ok(Some(frame.len())));
     let [_, header_bytes, _, stored_crc] = prefix.ok_or(FrameError::Corrupt)?;
-    let covered = [frame.sub(0..CHECKSUM_AT), frame.sub(PREFIX_BYTES..frame.len())];
-    let slices = covered.iter().flat_map(Chain::slices);
-    if slices.fold(0, |crc, slice| crc32c_append(crc, slice)) != stored_crc {
+    if read(read(0, frame, 0..CHECKSUM_AT), frame, PREFIX_BYTES..frame.len()) != stored_crc {
         return Err(FrameError::Corrupt);
     }
     let payload_at = PREFIX_BYTES + header_bytes as usize;

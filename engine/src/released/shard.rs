@@ -193,6 +193,7 @@ impl Message {
             ShardMessage::Claimed { from, token, batch } => Self::Claimed { from, token, batch },
             ShardMessage::Usage(used) => Self::Usage(used),
             ShardMessage::Stop => Self::Stop,
+            ShardMessage::Frames { .. } => unreachable!("these queues get each frame alone"),
             // These queues have no strict read. The asking shard drops a batch that is too large.
             ShardMessage::StrictRead { from, token, partition, read, watch } => {
                 let (partition, counts) = (key_of(partition), false);

@@ -59,7 +59,7 @@ use std::{
 };
 
 #[doc(hidden)]
-pub use self::api::stored::until_stored;
+pub use self::api::{produce_group::ProduceGroup, stored::until_stored};
 pub use self::{
     api::{
         calls,

@@ -66,6 +66,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Steps over the `count` first bytes of `head`.
+    #[inline]
     fn advance(&mut self, count: usize, rest: &'a [u8]) {
         self.head = rest;
         self.at += count;
@@ -82,6 +83,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The next `N` bytes.
+    #[inline]
     fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
         if let Some((bytes, rest)) = self.head.split_first_chunk::<N>() {
             self.advance(N, rest);

@@ -277,6 +277,19 @@ impl Encoder {
         }
     }
 
+    /// Writes bytes that do not fit into the current buffer.
+    #[cold]
+    fn put_across(&mut self, mut bytes: &[u8]) {
+        while !bytes.is_empty() && self.failure.is_none() {
+            let written = self.buffer.as_mut().map_or(0, |buffer| buffer.append(bytes));
+            self.wanted_bytes = self.wanted_bytes.saturating_sub(written);
+            bytes = bytes.get(written..).unwrap_or_default();
+            if !bytes.is_empty() && !self.next_buffer() {
+                return;
+            }
+        }
+    }
+
     fn next_buffer(&mut self) -> bool {
         self.end_run();
         let own = || self.overflows.then(|| TailBuf::unpooled(self.wanted_bytes));
@@ -290,14 +303,13 @@ impl Encoder {
 }
 
 impl Sink for Encoder {
-    fn put(&mut self, mut bytes: &[u8]) {
-        while !bytes.is_empty() && self.failure.is_none() {
-            let written = self.buffer.as_mut().map_or(0, |buffer| buffer.append(bytes));
-            self.wanted_bytes = self.wanted_bytes.saturating_sub(written);
-            bytes = bytes.get(written..).unwrap_or_default();
-            if !bytes.is_empty() && !self.next_buffer() {
-                return;
+    #[inline]
+    fn put(&mut self, bytes: &[u8]) {
+        match &mut self.buffer {
+            Some(buffer) if bytes.len() <= buffer.spare() => {
+                self.wanted_bytes = self.wanted_bytes.saturating_sub(buffer.append(bytes));
             }
+            _ => self.put_across(bytes),
         }
     }
 

@@ -29,7 +29,12 @@ const RECORD_OVERHEAD_BYTES: usize = 10;
 
 /// A batch of about [`BATCH_BYTES`] that holds `records` records.
 pub fn batch(records: usize) -> Vec<u8> {
-    let value = vec![7; BATCH_BYTES / records - RECORD_OVERHEAD_BYTES];
+    batch_of(records, BATCH_BYTES)
+}
+
+/// The same with about so many bytes.
+pub fn batch_of(records: usize, bytes: usize) -> Vec<u8> {
+    let value = vec![7; bytes / records - RECORD_OVERHEAD_BYTES];
     let mut builder = BatchBuilder::new();
     for _ in 0..records {
         let record = NewRecord { timestamp_ms: 1, value: Some(&value), ..NewRecord::default() };
@@ -52,9 +57,16 @@ fn request<R: Request>(version: i16, body: &R) -> Vec<u8> {
 
 /// A Produce request with acks=all.
 pub fn produce(partition: i32, batch: &[u8]) -> Vec<u8> {
+    produce_to_each(&[partition], batch)
+}
+
+/// The same with a copy of the batch for each of these partitions.
+pub fn produce_to_each(partitions: &[i32], batch: &[u8]) -> Vec<u8> {
     let records = Chain::from(Slice::copy_of(batch));
-    let partitions = [PartitionProduceData { index: partition, records }];
-    let topics = Grouped::Values { topics: &topics(), partitions: &partitions };
+    let data = |index: &i32| PartitionProduceData { index: *index, records: records.clone() };
+    let partitions: Vec<_> = partitions.iter().map(data).collect();
+    let topics = topics().map(|topic| Topic { partitions: partitions.len(), ..topic });
+    let topics = Grouped::Values { topics: &topics, partitions: &partitions };
     let body = ProduceRequest { acks: -1, timeout_ms: 30_000, topics, ..ProduceRequest::default() };
     request(VERSION, &body)
 }

@@ -143,10 +143,11 @@ fn jitter_rolls_some_partitions_before_segment_ms() {
     assert!((10..=30).contains(&rolled), "{rolled} of 40 have rolled after half of segment.ms");
 }
 
-/// Moves the replicas of these partitions from node 3 to node 4, one after the other.
+/// Moves the replicas of these partitions from node 3 to node 4 together, as `cluster balance` does.
 fn move_replicas(cluster: &mut Cluster, partitions: std::ops::Range<i32>) {
+    let targets = partitions.clone().map(|it| (("busy".into(), it), Some(vec![1, 2, 4]))).collect();
+    assert!(cluster.admin().reassign(&targets).expect("a response").is_empty());
     for partition in partitions {
-        assert!(cluster.reassign("busy", partition, Some(&[1, 2, 4])).is_none());
         let old = cluster.node(3).data_dir().join(format!("busy-{partition}"));
         eventually("the old replica is gone", || (!old.exists()).then_some(()));
     }
@@ -172,7 +173,7 @@ fn a_planned_move_is_not_logged_as_an_isr_shrink() {
 #[test]
 #[ignore = "timed: it compares the fsyncs of a load with those of the same load beside moves"]
 fn a_move_beside_a_thousand_busy_partitions_costs_at_most_25_fsyncs() {
-    const MOVES: i32 = 40;
+    const MOVES: i32 = 250;
     let (mut cluster, disks) = start(4, &[]);
     create_busy_topic(&mut cluster, 1_000, SystemTime::now());
     let (leader, nodes) = (cluster.node(1).address(), [1, 2, 3, 4]);

@@ -16,11 +16,13 @@ pub struct Chain {
 impl Chain {
     /// An empty chain.
     #[must_use]
+    #[inline]
     pub fn new() -> Self {
         Self::default()
     }
 
     /// Adds a slice at the end; an empty one is dropped.
+    #[inline]
     pub fn push(&mut self, slice: Slice) {
         if !slice.is_empty() {
             self.length += slice.len();
@@ -28,20 +30,29 @@ impl Chain {
         }
     }
 
+    /// Moves all slices of `other` to the end.
+    pub(crate) fn take_from(&mut self, other: &mut Self) {
+        self.length += std::mem::take(&mut other.length);
+        self.slices.append(&mut other.slices);
+    }
+
     /// Length in bytes.
     #[must_use]
+    #[inline]
     pub fn len(&self) -> usize {
         self.length
     }
 
     /// Whether the chain covers nothing.
     #[must_use]
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.length == 0
     }
 
     /// The slices in order; none is empty.
     #[must_use]
+    #[inline]
     pub fn slices(&self) -> &[Slice] {
         &self.slices
     }

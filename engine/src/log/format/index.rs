@@ -83,6 +83,8 @@ impl TimeEntry {
 pub(crate) struct Indexes {
     offsets: Vec<OffsetEntry>,
     times: Vec<TimeEntry>,
+    /// The position in the last offset entry, so that most appends read none of the entries.
+    last_position: u64,
 }
 
 impl Indexes {
@@ -173,7 +175,7 @@ impl Indexes {
                 return None;
             }
             if entries.len() <= INDEX_UNTHINNED_ENTRIES || indexes.is_entry_due(position, 0) {
-                push(&mut indexes.offsets, entry);
+                indexes.push_offset(entry);
             }
             before = entry;
         }
@@ -205,8 +207,12 @@ impl Indexes {
     /// Whether the batch at `position` is far enough from the last entry to get one.
     fn is_entry_due(&self, position: u64, interval_bytes: u64) -> bool {
         let spacing = (position / INDEX_SPACING_SHARE).min(INDEX_SPACING_MAX_BYTES);
-        let last = self.offsets.last().map_or(0, OffsetEntry::file_position);
-        position.saturating_sub(last) > spacing.max(interval_bytes)
+        position.saturating_sub(self.last_position) > spacing.max(interval_bytes)
+    }
+
+    fn push_offset(&mut self, entry: OffsetEntry) {
+        self.last_position = entry.file_position();
+        push(&mut self.offsets, entry);
     }
 
     /// Takes note of the batch at `position` that ends with offset `last`. `newest` is the largest
@@ -228,7 +234,7 @@ impl Indexes {
         let entry = OffsetEntry { relative_offset, position };
         let before = self.offsets.last().map_or(-1, |before| before.relative_offset);
         assert!(before < entry.relative_offset, "entries ascend");
-        push(&mut self.offsets, entry);
+        self.push_offset(entry);
         self.add_time(base, newest);
     }
 

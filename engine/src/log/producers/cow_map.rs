@@ -6,6 +6,7 @@
 //! array, which wastes far less memory than a hash table. Removing entries frees their memory.
 
 use std::{
+    cell::Cell,
     hash::{BuildHasher, RandomState},
     ops::Range,
     sync::{Arc, LazyLock},
@@ -30,6 +31,12 @@ struct Bucket<V> {
 impl<V> Bucket<V> {
     fn new() -> Self {
         Self { ids: Vec::new(), values: Vec::new() }
+    }
+
+    /// Where `id` is or belongs. A busy node rarely has a bucket in the CPU's cache, and the loads
+    /// of a scan overlap, whereas each step of a binary search waits for the one before.
+    fn place(&self, id: ProducerId) -> usize {
+        self.ids.iter().filter(|other| **other < id).count()
     }
 
     fn insert(&mut self, at: usize, id: ProducerId, value: V) {
@@ -60,11 +67,14 @@ pub(crate) struct CowMap<V> {
     /// They are split and merged one at a time (linear hashing), so no insert moves all entries.
     buckets: Vec<Arc<Bucket<V>>>,
     len: usize,
+    /// The ID that was found last, with its bucket and its place then. An append uses its producer
+    /// several times, and searches once.
+    found: Cell<Option<(ProducerId, usize, usize)>>,
 }
 
 impl<V> Default for CowMap<V> {
     fn default() -> Self {
-        Self { buckets: Vec::new(), len: 0 }
+        Self { buckets: Vec::new(), len: 0, found: Cell::new(None) }
     }
 }
 
@@ -84,27 +94,41 @@ fn parent_of(at: usize) -> usize {
 }
 
 impl<V: Clone> CowMap<V> {
+    /// The bucket of `id`, and its place there.
+    fn find(&self, id: ProducerId) -> Option<(usize, usize)> {
+        let is_at = |bucket: usize, at: usize| {
+            self.buckets.get(bucket).is_some_and(|it| it.ids.get(at) == Some(&id))
+        };
+        if let Some((last, bucket, at)) = self.found.get()
+            && last == id
+            && is_at(bucket, at)
+        {
+            return Some((bucket, at));
+        }
+        let bucket = (!self.buckets.is_empty()).then(|| bucket_of(id, self.buckets.len()))?;
+        let at = Some(self.buckets[bucket].place(id)).filter(|at| is_at(bucket, *at))?;
+        self.found.set(Some((id, bucket, at)));
+        Some((bucket, at))
+    }
+
     /// The entry of `id`.
     pub(crate) fn get(&self, id: ProducerId) -> Option<&V> {
-        if self.buckets.is_empty() {
-            return None;
-        }
-        let bucket = &self.buckets[bucket_of(id, self.buckets.len())];
-        Some(&bucket.values[bucket.ids.binary_search(&id).ok()?])
+        self.find(id).map(|(bucket, at)| &self.buckets[bucket].values[at])
     }
 
     /// The entry of `id`, made by `make` if there is none.
     pub(crate) fn entry(&mut self, id: ProducerId, make: impl FnOnce() -> V) -> &mut V {
+        if let Some((bucket, at)) = self.find(id) {
+            return &mut Arc::make_mut(&mut self.buckets[bucket]).values[at];
+        }
         if self.len >= self.buckets.len() * COW_MAP_BUCKET_ENTRIES {
             self.grow();
         }
         let at = bucket_of(id, self.buckets.len());
         let bucket = Arc::make_mut(&mut self.buckets[at]);
-        let at = bucket.ids.binary_search(&id).unwrap_or_else(|at| {
-            self.len += 1;
-            bucket.insert(at, id, make());
-            at
-        });
+        let at = bucket.place(id);
+        bucket.insert(at, id, make());
+        self.len += 1;
         &mut bucket.values[at]
     }
 
@@ -116,10 +140,8 @@ impl<V: Clone> CowMap<V> {
 
     /// Takes the entry of `id` out, if there is one.
     pub(crate) fn remove(&mut self, id: ProducerId) {
-        if self.get(id).is_some() {
-            let at = bucket_of(id, self.buckets.len());
-            let bucket = Arc::make_mut(&mut self.buckets[at]);
-            let at = bucket.ids.partition_point(|other| *other < id);
+        if let Some((bucket, at)) = self.find(id) {
+            let bucket = Arc::make_mut(&mut self.buckets[bucket]);
             bucket.ids.remove(at);
             bucket.values.remove(at);
             bucket.ids.shrink_to_fit();

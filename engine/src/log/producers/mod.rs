@@ -302,6 +302,10 @@ impl Producers {
         described
     }
 
+    pub(crate) fn knows(&self, id: ProducerId) -> bool {
+        self.known.get(id).is_some()
+    }
+
     /// One producer, if it is known.
     pub(crate) fn describe_one(&self, id: ProducerId) -> Option<ActiveProducer> {
         self.known.get(id).map(|producer| producer.describe(id))

@@ -26,6 +26,9 @@ const SLOW_FILL_MS: i64 = 10_000;
 /// A chunk that took less than this to fill is followed by a larger one.
 const FAST_FILL_MS: i64 = 1_000;
 
+/// The entries of the index that a search scans before it bisects.
+const NEWEST_STARTS: usize = 8;
+
 /// Whether a log may keep its last, partly filled block in the pool. A log never frees that block,
 /// so the blocks of many idle logs would leave no buffer for appends and reads.
 fn has_room_for_last_blocks(pool: &Pool) -> bool {
@@ -75,6 +78,8 @@ pub(crate) struct Evicted {
 pub(crate) struct Tail {
     chunks: VecDeque<Chunk>,
     starts: VecDeque<BatchStart>,
+    /// The position of the last of `starts`, so that most appends read none of them.
+    last_start: u64,
     spare: VecDeque<TailBuf>,
     end: u64,
     chunk_bytes: usize,
@@ -91,6 +96,7 @@ impl Tail {
         Self {
             chunks: VecDeque::new(),
             starts: VecDeque::new(),
+            last_start: end,
             spare: VecDeque::new(),
             end,
             chunk_bytes: BUFFER_CLASS_BYTES[0],
@@ -188,14 +194,14 @@ impl Tail {
         }
         let at = self.end;
         let chunk = self.chunks.back_mut().expect("a chunk is open");
-        let stale =
-            self.starts.back().is_none_or(|batch| at - batch.at >= TAIL_INDEX_INTERVAL_BYTES);
+        let stale = self.starts.is_empty() || at - self.last_start >= TAIL_INDEX_INTERVAL_BYTES;
         if !chunk.has_batch_start || stale {
             chunk.has_batch_start = true;
             let ascends =
                 self.starts.back().is_none_or(|last| last.offset < offset && last.at < at);
             assert!(ascends, "batches are appended in the order of their offsets");
             self.starts.push_back(BatchStart { offset, at });
+            self.last_start = at;
         }
     }
 
@@ -266,7 +272,11 @@ impl Tail {
 
     /// Index of the chunk that holds position `at`, or the number of chunks.
     fn chunk_at(&self, at: u64) -> usize {
-        self.chunks.partition_point(|chunk| chunk.end() <= at)
+        match self.chunks.back() {
+            // Journals, followers and most consumers read the newest bytes.
+            Some(last) if (last.start..last.end()).contains(&at) => self.chunks.len() - 1,
+            _ => self.chunks.partition_point(|chunk| chunk.end() <= at),
+        }
     }
 
     /// Whether the oldest chunk may go: all its bytes are with the device (`written`) and it is not
@@ -362,9 +372,18 @@ impl Tail {
         Header::parse(&bytes)
     }
 
+    /// The number of `starts` before the first for which `holds` is false. Most reads are near the
+    /// end, so the newest ones are tried first.
+    fn starts_while(&self, holds: impl Fn(&BatchStart) -> bool) -> usize {
+        match self.starts.iter().rev().take(NEWEST_STARTS).position(&holds) {
+            Some(later) => self.starts.len() - later,
+            None => self.starts.partition_point(holds),
+        }
+    }
+
     /// Position of the batch that holds `offset`, which lies in memory.
     pub(crate) fn locate(&self, offset: Offset) -> u64 {
-        let next = self.starts.partition_point(|batch| batch.offset <= offset);
+        let next = self.starts_while(|batch| batch.offset <= offset);
         assert!(next > 0, "the caller asked for the first offset in memory");
         let mut at = self.starts[next - 1].at;
         loop {
@@ -381,7 +400,7 @@ impl Tail {
     pub(crate) fn limit(&self, start: u64, max_bytes: usize, up_to: Offset) -> u64 {
         assert!(start <= self.end, "a read starts inside the tail");
         let cap = start.saturating_add(max_bytes as u64);
-        let next = self.starts.partition_point(|batch| batch.at <= cap && batch.offset <= up_to);
+        let next = self.starts_while(|batch| batch.at <= cap && batch.offset <= up_to);
         let mut at = next.checked_sub(1).map_or(start, |last| self.starts[last].at).max(start);
         while at < self.end {
             let header = self.header(at);

@@ -259,11 +259,6 @@ pub(super) fn store<E: Env>(state: &mut State<E>, header: &Header, payload: &Cha
     assert!(header.last_offset() >= header.base_offset, "a batch holds at least one record");
     let bytes = header.encode();
     assert!(size == bytes.len() + payload.len(), "a checked batch is as long as it says");
-    state.tail.begin_batch(header.base_offset, now_ms);
-    state.tail.append(&bytes, now_ms);
-    for slice in payload.slices() {
-        state.tail.append(slice, now_ms);
-    }
     let interval = state.settings.index_interval_bytes;
     let segment = state.active();
     segment.add(header, interval);
@@ -283,5 +278,10 @@ pub(super) fn store<E: Env>(state: &mut State<E>, header: &Header, payload: &Cha
     state.offsets.append_to(header.next_offset());
     assert!(segment_end == state.offsets.log_end(), "the log ends with its last segment");
     state.tasks.periodic_check.note_append(now_ms);
+    state.tail.begin_batch(header.base_offset, now_ms);
+    state.tail.append(&bytes, now_ms);
+    for slice in payload.slices() {
+        state.tail.append(slice, now_ms);
+    }
     assert!(end == state.tail.end(), "the segment ends where the tail does");
 }

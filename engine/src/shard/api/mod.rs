@@ -11,6 +11,7 @@ pub(super) mod fetch_watch;
 pub mod limit_use;
 mod mirror;
 mod produce;
+pub(super) mod produce_group;
 pub mod query;
 pub mod reads;
 mod share;

@@ -103,4 +103,12 @@ pub enum ShardMessage {
         /// The watch that fires when the partition changes, or zero.
         watch: u64,
     },
+    /// Several headers with their payloads, which count as that many `Data` messages in order.
+    #[non_exhaustive]
+    Frames {
+        /// The sending shard.
+        from: ShardId,
+        /// The encoded headers and their payloads.
+        frames: Vec<(Frame, Chain)>,
+    },
 }

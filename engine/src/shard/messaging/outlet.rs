@@ -33,6 +33,11 @@ pub(crate) trait ConvertingMesh {
 }
 
 impl Outlet {
+    /// Whether the queues can carry [`ShardMessage::Frames`].
+    pub(super) fn takes_groups(&self) -> bool {
+        matches!(self, Self::Mesh(_))
+    }
+
     /// Returns the message if the queue is full or the shard has ended.
     pub(super) fn try_send(&self, to: ShardId, message: ShardMessage) -> Option<ShardMessage> {
         match self {

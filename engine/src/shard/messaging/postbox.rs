@@ -2,6 +2,9 @@
 //!
 //! A request waits for space in the queue. A response that finds the queue full goes to an outbox,
 //! whose size is bounded by the number of outstanding requests.
+//!
+//! One commit acknowledges many batches. Their results wait for the end of the current task, and
+//! then travel as one message to each shard.
 
 use std::{
     cell::{Cell, RefCell},
@@ -9,16 +12,19 @@ use std::{
     rc::Rc,
 };
 
+use smallvec::SmallVec;
+
 use super::{
-    frame::{Frame, Header},
+    frame::{Frame, Header, ProducedCode},
     message::{Envelope, ShardMessage},
     outlet::{Closed, Outlet},
     pending::Pending,
 };
 use crate::{
     io::{Env, buf::Chain},
+    limits::HOP_GROUP_FRAMES_MAX,
     shard::{
-        sync::join::Slot,
+        sync::{join::Slot, signal::Signal},
         values::{fetched::Fetched, produce::Produced},
     },
     types::ShardId,
@@ -44,13 +50,17 @@ pub(in crate::shard) struct Postbox<E: Env> {
     pending: RefCell<Pending<Waiter>>,
     /// The responses that found a full queue, by target shard.
     outbox: RefCell<Vec<VecDeque<ShardMessage>>>,
+    /// The results of batches that are still to be sent, each with its shard and token.
+    results: RefCell<Vec<(ShardId, u64, ProducedCode)>>,
+    has_results: Signal,
     hops: Cell<u64>,
 }
 
 impl<E: Env> Postbox<E> {
     pub(in crate::shard) fn new(id: ShardId, count: u16, env: E, outlet: Outlet) -> Rc<Self> {
         let outbox = RefCell::new((0..count).map(|_| VecDeque::new()).collect());
-        Rc::new(Self { id, env, outlet, pending: RefCell::default(), outbox, hops: Cell::new(0) })
+        let (pending, results, has_results, hops) = Default::default();
+        Rc::new(Self { id, env, outlet, pending, outbox, results, has_results, hops })
     }
 
     /// Sends the request that `request` builds for a token, and waits for space in the queue. If
@@ -61,13 +71,68 @@ impl<E: Env> Postbox<E> {
         waiter: Waiter,
         request: impl FnOnce(u64) -> ShardMessage,
     ) -> Result<(), Closed> {
-        assert_ne!(to, self.id, "a shard handles its own requests without a message");
-        let token = self.pending.borrow_mut().insert(waiter);
-        let mut unsent = Unsent { postbox: self, token: Some(token) };
-        self.count_hop();
-        self.outlet.send(to, request(token)).await?;
-        unsent.token = None;
-        Ok(())
+        let mut unsent = Unsent::new(self);
+        let token = unsent.add(waiter);
+        unsent.send(to, request(token)).await
+    }
+
+    /// Whether several frames can travel as one message.
+    pub(in crate::shard) fn takes_groups(&self) -> bool {
+        self.outlet.takes_groups()
+    }
+
+    /// Builds one message from `count` headers and their payloads.
+    pub(in crate::shard) fn group(
+        &self,
+        count: usize,
+        mut next: impl FnMut() -> (Header, Chain),
+    ) -> ShardMessage {
+        assert!((1..=HOP_GROUP_FRAMES_MAX).contains(&count), "a message is short work");
+        let mut encode = || {
+            let (header, payload) = next();
+            (Frame::encode(&header), payload)
+        };
+        if count == 1 {
+            let (frame, payload) = encode();
+            return ShardMessage::Data { from: self.id, frame, payload };
+        }
+        ShardMessage::Frames { from: self.id, frames: (0..count).map(|_| encode()).collect() }
+    }
+
+    /// Sends the result of a batch, together with the others of the current task.
+    pub(in crate::shard) fn post_result(
+        self: &Rc<Self>,
+        to: ShardId,
+        token: u64,
+        it: ProducedCode,
+    ) {
+        if !self.takes_groups() {
+            return self.post(to, &Header::Produced { token, result: it }, Chain::new());
+        }
+        self.results.borrow_mut().push((to, token, it));
+        self.has_results.fire();
+    }
+
+    /// Sends the results of [`Postbox::post_result`] for as long as the shard lives.
+    pub(in crate::shard) async fn send_results(self: Rc<Self>) {
+        let mut results = Vec::new();
+        loop {
+            self.has_results.wait().await;
+            self.has_results.rearm();
+            std::mem::swap(&mut results, &mut self.results.borrow_mut());
+            results.sort_by_key(|(to, ..)| to.0);
+            let shards = results.chunk_by(|one, other| one.0 == other.0);
+            for some in shards.flat_map(|all| all.chunks(HOP_GROUP_FRAMES_MAX)) {
+                let mut rest = some.iter();
+                let message = self.group(some.len(), || {
+                    let &(_, token, result) = rest.next().expect("they were counted");
+                    (Header::Produced { token, result }, Chain::new())
+                });
+                self.count_hop();
+                self.post_message(some[0].0, message);
+            }
+            results.clear();
+        }
     }
 
     /// Takes the requester of a response. It is `None` if the request was abandoned.
@@ -125,7 +190,7 @@ impl<E: Env> Postbox<E> {
         self.hops.set(self.hops.get() + 1);
     }
 
-    /// The number of requests and responses that this shard has sent.
+    /// The number of messages with requests or responses that this shard has sent.
     pub(in crate::shard) fn hops(&self) -> u64 {
         self.hops.get()
     }
@@ -163,14 +228,39 @@ impl<E: Env> Postbox<E> {
     }
 }
 
-/// A request that waits for the queue. Dropping it before it is sent releases its token.
-struct Unsent<'a, E: Env> {
+/// The requests of one message. Dropping them before they are sent releases their tokens.
+pub(in crate::shard) struct Unsent<'a, E: Env> {
     postbox: &'a Postbox<E>,
-    token: Option<u64>,
+    tokens: SmallVec<[u64; 8]>,
+}
+
+impl<'a, E: Env> Unsent<'a, E> {
+    pub(in crate::shard) fn new(postbox: &'a Postbox<E>) -> Self {
+        Self { postbox, tokens: SmallVec::new() }
+    }
+
+    /// Returns the token with which the response reaches `waiter`.
+    pub(in crate::shard) fn add(&mut self, waiter: Waiter) -> u64 {
+        let token = self.postbox.pending.borrow_mut().insert(waiter);
+        self.tokens.push(token);
+        token
+    }
+
+    /// Sends the message that has the requests, and waits for space in the queue.
+    pub(in crate::shard) fn send(
+        &mut self,
+        to: ShardId,
+        message: ShardMessage,
+    ) -> impl Future<Output = Result<(), Closed>> {
+        assert_ne!(to, self.postbox.id, "a shard handles its own requests without a message");
+        self.postbox.count_hop();
+        let sending = self.postbox.outlet.send(to, message);
+        async move { sending.await.map(|()| self.tokens.clear()) }
+    }
 }
 
 impl<E: Env> Drop for Unsent<'_, E> {
     fn drop(&mut self) {
-        drop(self.token.and_then(|token| self.postbox.take_waiter(token)));
+        self.tokens.iter().for_each(|token| drop(self.postbox.take_waiter(*token)));
     }
 }

@@ -367,16 +367,20 @@ impl<E: Env> Partition<E> {
     fn appended(&self, appended: Appended, acks: i8, reply: ProduceReply) {
         let end = appended.last_offset.plus(1);
         assert!(appended.base_offset <= appended.last_offset, "a batch has a record");
-        assert!(end <= self.log().offsets().log_end(), "what was appended is in the log");
+        let offsets = self.log.borrow().offsets();
+        assert!(end <= offsets.log_end(), "what was appended is in the log");
         self.wake_feeds();
         let (waiters, reached) = match acks < 0 && self.is_replicated() {
-            true => (&self.uncommitted, self.log().offsets().high_watermark()),
-            false => (&self.unanswered, self.log().offsets().ack_end()),
+            true => (&self.uncommitted, offsets.high_watermark()),
+            false => (&self.unanswered, offsets.ack_end()),
         };
         if acks == 0 || end <= reached {
             return self.answer(reply, Ok(appended));
         }
         let mut unanswered = waiters.borrow_mut();
+        if unanswered.back().is_none_or(|(last, _, _)| *last <= end) {
+            return unanswered.push_back((end, appended, reply));
+        }
         // A duplicate of a batch in flight ends before the batches that were appended since.
         let at = unanswered.partition_point(|(other, _, _)| *other <= end);
         unanswered.insert(at, (end, appended, reply));

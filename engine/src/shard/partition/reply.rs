@@ -3,13 +3,10 @@
 use std::rc::Rc;
 
 use crate::{
-    io::{Env, buf::Chain},
+    io::Env,
     shard::{
         failure::Failure,
-        messaging::{
-            frame::{Header, ProducedCode},
-            postbox::Postbox,
-        },
+        messaging::{frame::ProducedCode, postbox::Postbox},
         sync::join::Slot,
         values::produce::Produced,
     },
@@ -30,10 +27,7 @@ impl ProduceReply {
     pub(in crate::shard) fn send<E: Env>(self, postbox: &Rc<Postbox<E>>, produced: Produced) {
         match self {
             Self::Local(slot) => slot.fulfil(produced),
-            Self::Remote(to, token) => {
-                let result = code_of(&produced);
-                postbox.post(to, &Header::Produced { token, result }, Chain::new());
-            }
+            Self::Remote(to, token) => postbox.post_result(to, token, code_of(&produced)),
             Self::Then(then) => then(produced),
         }
     }

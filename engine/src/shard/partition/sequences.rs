@@ -75,7 +75,7 @@ impl<E: Env> Partition<E> {
     pub(super) fn overtakes(&self, header: &Header) -> Option<Failure> {
         let log = self.log.borrow();
         let continues = header.is_idempotent() && header.base_sequence > 0;
-        if !continues || log.producer(header.producer_id).is_some() || log.failure().is_some() {
+        if !continues || log.knows_producer(header.producer_id) || log.failure().is_some() {
             return None;
         }
         match self.table.place_of(self.id, header) {

@@ -1,6 +1,6 @@
 //! A leader shard's side of one replication link.
 //!
-//! One task sends all that the feeds of the link have, in one frame per round. Reads from disk run
+//! One task sends all that the feeds of the link have, in one write per round. Reads from disk run
 //! beside it. The follower's credit bounds what is in flight. A subscription that this shard cannot
 //! serve yet waits, because the follower may have heard of an election first.
 //!
@@ -21,10 +21,12 @@ use super::{
     feed::{Feed, Urgency},
     hosted, impairments,
     missing_start::lacked_by_both,
+    outgoing::Outgoing,
     role_updates::refresh_role,
     window::{Charge, Pending, Reserve},
 };
 use crate::{
+    batch::Header,
     error::Kind,
     io::{
         Env,
@@ -41,7 +43,7 @@ use crate::{
     },
     log::ColdRead,
     peer::{
-        frame::{self, FrameError, FrameReader},
+        frame::{FrameError, FrameReader},
         replication::{IN_SYNC_SINCE_LEVEL, RESPONSE_LEVEL, Subscribe, ToFollower, ToLeader},
     },
     replica::{self, FollowerLog, LeaderLog, Verdict},
@@ -89,8 +91,7 @@ pub(super) struct Downstream<E: Env> {
     read_bytes: Cell<usize>,
     /// The limit of `in_flight`.
     window: Cell<usize>,
-    /// The header and the payload of the next frame.
-    frame: RefCell<(Vec<ToFollower>, Chain)>,
+    outgoing: RefCell<Outgoing>,
     /// Payload bytes for which the follower has not returned credit.
     in_flight: Cell<usize>,
     /// Whether the follower has sent an empty frame, which asks for a sign of life.
@@ -114,7 +115,7 @@ impl<E: Env> Downstream<E> {
             reserve: Reserve::default(),
             read_bytes: Cell::new(REPLICATION_WINDOW_BYTES),
             window: Cell::new(REPLICATION_WINDOW_BYTES),
-            frame: RefCell::default(),
+            outgoing: RefCell::default(),
             in_flight: Cell::new(0),
             owes_frame: Cell::new(false),
             calls: Cell::new(0),
@@ -182,12 +183,21 @@ impl<E: Env> Downstream<E> {
     }
 
     /// Adds a message to the next frame.
-    pub(super) fn push(&self, message: ToFollower, batches: &Chain) {
-        let (messages, payload) = &mut *self.frame.borrow_mut();
-        messages.push(message);
-        batches.slices().iter().for_each(|slice| payload.push(slice.clone()));
+    pub(super) fn push(&self, message: ToFollower, payload: &Chain) {
+        self.outgoing.borrow_mut().push(message, payload);
+        self.in_flight.set(self.in_flight.get() + payload.len());
+        self.has_work.fire();
+    }
+
+    /// See [`Outgoing::push_batches`].
+    pub(super) fn push_batches(
+        &self,
+        batches: &Chain,
+        records: impl Fn(u32) -> ToFollower,
+    ) -> Option<Header> {
         self.in_flight.set(self.in_flight.get() + batches.len());
         self.has_work.fire();
+        self.outgoing.borrow_mut().push_batches(batches, records)
     }
 
     async fn receive(self: &Rc<Self>) -> FrameError {
@@ -447,12 +457,11 @@ impl<E: Env> Downstream<E> {
             if self.ready.borrow().is_empty() {
                 self.has_work.rearm();
             }
-            if self.frame.borrow().1.len() >= REPLICATION_READ_BYTES {
+            let frames = self.outgoing.borrow_mut().take(self.owes_frame.take());
+            if frames.len() >= REPLICATION_READ_BYTES {
                 self.resume();
             }
-            let (messages, payload) = self.frame.take();
-            let is_due = self.owes_frame.take() || !messages.is_empty();
-            if is_due && self.link.send(&frame::encode(&messages, &payload)).await.is_err() {
+            if !frames.is_empty() && self.link.send(&frames).await.is_err() {
                 return;
             }
         }

@@ -218,22 +218,18 @@ impl<E: Env> Feed<E> {
         if sent == (marks, start) && batches.is_empty() {
             return;
         }
-        let mut at = 0;
-        while let Some(header) = Header::from_chain(batches, at) {
-            at += header.size_bytes();
-            self.next.set(header.next_offset());
-        }
-        assert_eq!(at, batches.len(), "a read returns whole batches");
-        assert!(self.next.get() <= offsets.log_end(), "only the log is sent");
-        let bytes = u32::try_from(at).expect("a batch is smaller than 2 GiB");
-        self.allowance.set(self.allowance.get().map(|left| left - i64::from(bytes)));
         let (high_watermark, log_start) = (marks.0.0, start.0);
-        downstream.push(ToFollower::Records { session, bytes, high_watermark, log_start }, batches);
-        if at > 0 && !self.urgency.get().is_awaited() {
-            let (charge, now_ns) = downstream.charge(self.urgency.get(), at);
+        let records = |bytes| ToFollower::Records { session, bytes, high_watermark, log_start };
+        let Some(last) = downstream.push_batches(batches, records) else { return };
+        self.next.set(last.next_offset());
+        assert!(self.next.get() <= offsets.log_end(), "only the log is sent");
+        let bytes = i64::try_from(batches.len()).expect("a batch is smaller than 2 GiB");
+        self.allowance.set(self.allowance.get().map(|left| left - bytes));
+        if !self.urgency.get().is_awaited() {
+            let (charge, now_ns) = downstream.charge(self.urgency.get(), batches.len());
             self.unstored.borrow_mut().add(self.next.get(), charge, now_ns);
         }
-        if at > 0 && self.next.get() < offsets.log_end() {
+        if self.next.get() < offsets.log_end() {
             self.request_turn();
         }
     }

@@ -32,6 +32,7 @@ mod feed;
 mod impairments;
 mod log_reports;
 mod missing_start;
+mod outgoing;
 mod proofs;
 mod refusals;
 pub(super) mod repair;

@@ -228,7 +228,7 @@ impl<E: Env> Upstream<E> {
     }
 
     async fn receive(&self, shard: &Shard<E>, link: Rc<dyn Link>) -> FrameError {
-        let mut reader = FrameReader::new(link);
+        let (mut reader, mut turn_bytes) = (FrameReader::new(link), 0);
         loop {
             let (messages, payload) = match reader.next::<Vec<ToFollower>>().await {
                 Ok(frame) => frame,
@@ -265,7 +265,9 @@ impl<E: Env> Upstream<E> {
             }
             drop(payload);
             // While a follower catches up, the next frame has often arrived already.
-            if at >= REPLICATION_READ_BYTES / 2 {
+            turn_bytes += at;
+            if turn_bytes >= REPLICATION_READ_BYTES / 2 {
+                turn_bytes = 0;
                 shard.env().yield_now().await;
             }
         }

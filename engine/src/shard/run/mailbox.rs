@@ -25,6 +25,7 @@ impl<E: Env> Shard<E> {
             taken_bytes += match &message {
                 ShardMessage::Data { payload, .. } => payload.len(),
                 ShardMessage::Claimed { batch, .. } => batch.batch.payload.len(),
+                ShardMessage::Frames { frames, .. } => frames.iter().map(|it| it.1.len()).sum(),
                 _ => 0,
             };
             self.take_message(message);
@@ -40,6 +41,12 @@ impl<E: Env> Shard<E> {
             ShardMessage::Data { from, frame, payload } => {
                 let header = frame.decode().expect("frames are made in this process");
                 self.take_frame(from, header, payload);
+            }
+            ShardMessage::Frames { from, frames } => {
+                for (frame, payload) in frames {
+                    let header = frame.decode().expect("frames are made in this process");
+                    self.take_frame(from, header, payload);
+                }
             }
             ShardMessage::StrictRead { from, token, partition, read, watch } => {
                 self.answer_read(from, token, partition, read, ReadMode::Strict, watch);

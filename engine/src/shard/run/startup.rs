@@ -39,6 +39,7 @@ impl<E: Env> Shard<E> {
     ) -> Self {
         let shard = Self::without_mailbox(setup, Outlet::Mesh(mesh.clone()), replication).await;
         shard.env().spawn(shard.clone().run_mailbox(mesh));
+        shard.env().spawn(shard.postbox().clone().send_results());
         shard
     }
 

@@ -1,5 +1,6 @@
 //! One run: the cluster forms, suffers faults under load, is healed, and must recover.
 
+mod costs;
 pub mod damage;
 pub mod faults;
 mod mirror;

@@ -24,8 +24,8 @@ use crate::{
     batch::Header,
     io::{Disk, Env, FlushScope},
     limits::{
-        DIRECT_COMMIT_BYTES, DIRECT_RECYCLED_COMMIT_BYTES, JOURNAL_SMALL_ENTRY_BYTES,
-        LARGE_WRITE_BYTES,
+        DIRECT_BULK_COMMIT_BYTES, DIRECT_COMMIT_BYTES, DIRECT_RECYCLED_COMMIT_BYTES,
+        JOURNAL_SMALL_ENTRY_BYTES, LARGE_WRITE_BYTES,
     },
     log::state::{Shared, tasks::journaled::JournalKind, volume::Volume},
 };
@@ -65,6 +65,7 @@ fn skips_journal<E: Env>(shared: &Shared<E>, bytes: u64) -> bool {
     let least_bytes = match is_recycled.then(|| shared.disk().flush_scope()) {
         Some(FlushScope::Disk) => DIRECT_RECYCLED_COMMIT_BYTES,
         Some(FlushScope::File) => LARGE_WRITE_BYTES,
+        None if shared.flow.is_bulk() => DIRECT_BULK_COMMIT_BYTES,
         None => DIRECT_COMMIT_BYTES,
     };
     state.tasks.journaled.commit_bytes().max(bytes) >= least_bytes

@@ -37,9 +37,14 @@ pub(super) async fn wait_for_pool(broker: &Broker, bytes: usize) -> Permit {
 
 /// Whether the owner of `partition` takes batches of `bytes` without a wait for its disk.
 pub(super) async fn is_taken_now(broker: &Broker, partition: TopicPartition, bytes: usize) -> bool {
-    !broker.disk_queues.has_queue(partition)
-        && (broker.shard.has_credit(partition, bytes)
-            || Box::pin(broker.shard.ask_for_credit(partition, bytes)).await)
+    has_credit(broker, partition, bytes)
+        || (!broker.disk_queues.has_queue(partition)
+            && Box::pin(broker.shard.ask_for_credit(partition, bytes)).await)
+}
+
+/// Whether that is known without asking the owner. If so, the batch is counted.
+pub(super) fn has_credit(broker: &Broker, partition: TopicPartition, bytes: usize) -> bool {
+    !broker.disk_queues.has_queue(partition) && broker.shard.has_credit(partition, bytes)
 }
 
 /// Waits until the owner takes them. `false` if it hangs, or if they are not wanted any more.

@@ -60,8 +60,8 @@ impl<'a> Checker<'a> {
     }
 
     /// Does the part of the check that is quick.
-    pub(super) fn begin(&self, records: &Chain) -> Step {
-        let now_ms = self.broker.shard.env().wall_ms();
+    #[inline]
+    pub(super) fn begin(&self, records: &Chain, now_ms: i64) -> Step {
         let pool_bytes = self.broker.shard.pool().full_budget_bytes();
         let strict = self.broker.config.check_records;
         let rules = Rules { strict, ..rules_of(self.config, self.version, pool_bytes) };
@@ -107,7 +107,7 @@ impl<'a> Checker<'a> {
             }
             let bytes = records.len().max(VALIDATION_BYTES_MIN);
             let Some(permit) = self.broker.long_frames.try_acquire(bytes) else { break };
-            steps.push((self.begin(&records), permit));
+            steps.push((self.begin(&records, env.wall_ms()), permit));
         }
         let checks = steps.into_iter().map(async |(step, permit)| {
             let checked = match step {

@@ -7,6 +7,7 @@
 //! the disk holds no receive buffer.
 
 mod backpressure;
+mod batches;
 mod check;
 mod frame_memory;
 mod metrics;
@@ -16,24 +17,21 @@ mod refused;
 mod time_slice;
 mod topic;
 
-use std::{borrow::Cow, collections::VecDeque, rc::Rc, sync::Arc};
+use std::{borrow::Cow, rc::Rc, sync::Arc};
 
 use millrace_engine::{
-    batch::TimestampType,
     io::{Clock, buf::Chain},
-    meta::{PartitionState, Topic},
-    shard::{Claim, ClaimedBatch, Produced, failure::Failure, join::Join},
+    shard::{Produced, failure::Failure, join::Join},
     types::{PartitionIndex, TopicPartition},
 };
 use smallvec::SmallVec;
 
 pub(crate) use self::frame_memory::moved_out;
 use self::{
-    check::{Checked, Checker, Step},
+    batches::{Intake, Taken},
     frame_memory::FrameMemory,
     refused::{Named, Refused},
-    time_slice::TimeSlice,
-    topic::{StartedName, StartedTopic, explain_mirrors, find_topic, hide_gaps},
+    topic::{StartedName, StartedTopic, explain_mirrors, hide_gaps},
 };
 use crate::{
     handler::shared::{
@@ -45,12 +43,9 @@ use crate::{
     },
     limits::SHORT_RESPONSE_PARTITIONS_MAX,
     wire::{
-        ApiHeader, Cursor, Decode, DecodeError, ErrorCode, Grouped, InvalidRequest, Item, List,
+        ApiHeader, Cursor, Decode, DecodeError, ErrorCode, Grouped, InvalidRequest, List,
         Topic as WireTopic,
-        produce::{
-            PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
-            RecordError,
-        },
+        produce::{PartitionProduceResponse, ProduceRequest, ProduceResponse, RecordError},
     },
 };
 
@@ -112,12 +107,13 @@ pub async fn start(
     let (header, request) = request_of(&frame).map_err(report).ok()?;
     let mut started = Started::new(&header, &request);
     let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
-    let memory = FrameMemory::of(&frame);
-    if started.take_items(broker, peer, &request, memory, &keeps).await? == Taken::Part {
+    let intake = Intake { broker, peer, memory: FrameMemory::of(&frame), keeps: &keeps };
+    if intake.take_items(&mut started, &request).await? == Taken::Part {
         // While the request waits, it holds no receive buffers.
         let frame = moved_out(broker.shard.env(), frame).await;
         let (_, request) = request_of(&frame).ok()?;
-        let taken = started.take_items(broker, peer, &request, FrameMemory::Own, &keeps).await?;
+        let intake = Intake { memory: FrameMemory::Own, ..intake };
+        let taken = Box::pin(intake.take_items(&mut started, &request)).await?;
         assert!(taken == Taken::All, "nothing stops work on a frame in a place of its own");
     }
     // As in Kafka, the time that the request has waited for its turn does not count.
@@ -139,14 +135,6 @@ fn request_of(frame: &Chain) -> Result<(ApiHeader<'_>, ProduceRequest<'_>), Deco
     Ok((header, request))
 }
 
-/// How far a request was taken.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Taken {
-    All,
-    /// Up to a batch that is long work.
-    Part,
-}
-
 impl Started {
     fn new(header: &ApiHeader<'_>, request: &ProduceRequest<'_>) -> Self {
         let count = request.topics.partitions();
@@ -166,175 +154,6 @@ impl Started {
             join: Join::new(count),
         }
     }
-
-    /// Takes what is left of the request; stops at long work if the frame is in a shared place.
-    /// `None` once `keeps` says so, see [`start`].
-    async fn take_items(
-        &mut self,
-        broker: &Broker,
-        peer: &Peer,
-        request: &ProduceRequest<'_>,
-        memory: FrameMemory,
-        keeps: &impl Fn(usize) -> bool,
-    ) -> Option<Taken> {
-        let taken = self.topics.len() + self.partitions.len();
-        let mut time_slice = TimeSlice::new(broker.shard.env());
-        let mut items = request.topics.iter().skip(taken).enumerate();
-        let mut checked_ahead = VecDeque::new();
-        while let Some((count, item)) = items.next() {
-            // One topic with one partition, as at the tail of a log, is a turn of its own.
-            if count > 1 && time_slice.is_over() {
-                if !keeps(self.bytes) {
-                    return None;
-                }
-                time_slice.end().await;
-            }
-            match item {
-                Item::Topic(topic) => {
-                    let topic = find_topic(broker, peer, self.transactional_id.as_deref(), &topic);
-                    self.bytes += topic.held_bytes();
-                    self.topics.push(topic);
-                }
-                Item::Partition(data) => {
-                    let index = data.index;
-                    let bytes = u32::try_from(data.records.len()).unwrap_or(u32::MAX);
-                    if !peer.unrouted_batches.is_empty() {
-                        Box::pin(order::report_earlier(broker, peer, self, &data)).await;
-                    }
-                    let following = || items.clone().map_while(|(_, item)| batch_of(item));
-                    let ahead = (&mut checked_ahead, following);
-                    let Some(mut refused) =
-                        start_partition(broker, self, &data, ahead, memory, keeps).await
-                    else {
-                        return Some(Taken::Part);
-                    };
-                    if let Some(refused) = &mut refused {
-                        Box::pin(order::report_refused(broker, peer, self, &data)).await;
-                        self.named.count(refused);
-                        self.bytes += refused.held_bytes();
-                        // Nobody else answers for it.
-                        drop(self.join.slot(self.partitions.len()));
-                    }
-                    self.partitions.push(StartedPartition { index, bytes, refused });
-                }
-            }
-        }
-        Some(Taken::All)
-    }
-}
-
-fn batch_of(item: Item<'_, PartitionProduceData>) -> Option<Chain> {
-    match item {
-        Item::Partition(data) => Some(data.records),
-        Item::Topic(_) => None,
-    }
-}
-
-/// Checks one batch and hands it to its owner; what is returned was not appended. `None` is long
-/// work or a wait, to be tried again from a frame in memory of its own.
-///
-/// `checked_ahead` has the verdicts that are known, from this batch on. `following` gives the later
-/// batches of its topic.
-async fn start_partition<I: Iterator<Item = Chain>>(
-    broker: &Broker,
-    started: &Started,
-    data: &PartitionProduceData,
-    (checked_ahead, following): (&mut VecDeque<Checked>, impl FnOnce() -> I),
-    memory: FrameMemory,
-    keeps: &impl Fn(usize) -> bool,
-) -> Option<Option<Box<Refused>>> {
-    let checked = checked_ahead.pop_front();
-    let topic = match find_partition(broker, started, data.index) {
-        Ok(topic) => topic,
-        Err(error) => return Some(Some(Refused::plain(error))),
-    };
-    let checker = Checker::new(broker, &topic.config, started.version);
-    let (accepted, now_ms) = match checked.map_or_else(|| checker.begin(&data.records), Step::Done)
-    {
-        Step::Done(checked) => checked,
-        Step::Long(_) if memory == FrameMemory::Shared => return None,
-        Step::Long(work) => {
-            // The connection's later requests wait, which keeps their order.
-            *checked_ahead = Box::pin(checker.finish_together(work, following())).await;
-            checked_ahead.pop_front().expect("the first batch has a verdict")
-        }
-    };
-    let accepted = match accepted {
-        Ok(accepted) => accepted,
-        Err(rejection) => return Some(Some(Refused::of(rejection))),
-    };
-    let key = TopicPartition { topic: topic.id, partition: PartitionIndex(data.index) };
-    let bytes = accepted.payload.len();
-    if !backpressure::is_taken_now(broker, key, bytes).await {
-        (memory == FrameMemory::Own).then_some(())?;
-        if accepted.header.timestamp_type() == TimestampType::LogAppendTime {
-            // The later batches must not get a time from before the wait.
-            checked_ahead.clear();
-        }
-        let is_wanted = || keeps(started.bytes);
-        if !Box::pin(backpressure::wait_for_disk(broker, key, bytes, &is_wanted)).await {
-            return Some(Some(Refused::hung()));
-        }
-    }
-    let slot = || started.join.slot(started.partitions.len());
-    match &started.transactional_id {
-        _ if !accepted.header.is_transactional() => {
-            broker.shard.produce(key, accepted, started.acks(), now_ms, slot()).await
-        }
-        Some(id) => {
-            let adds_partition = started.version >= ADDS_PARTITIONS_SINCE;
-            let (claim, acks) = (Claim { id: id.clone(), adds_partition }, started.acks());
-            let claimed = ClaimedBatch { partition: key, batch: accepted, claim, acks, now_ms };
-            Box::pin(broker.shard.produce_claimed(claimed, slot())).await;
-        }
-        None => return Some(Some(Refused::plain(ErrorCode::TransactionalIdAuthorizationFailed))),
-    }
-    Some(None)
-}
-
-/// The topic named last, if it has the partition and as many replicas as the acks ask for.
-fn find_partition<'a>(
-    broker: &Broker,
-    started: &'a Started,
-    index: i32,
-) -> Result<&'a Topic, ErrorCode> {
-    if let Some(error) = started.topics.last().and_then(|topic| topic.denial) {
-        return Err(error);
-    }
-    if started.acks.is_none() {
-        return Err(ErrorCode::InvalidRequiredAcks);
-    }
-    let topic = match started.topics.last().map(|topic| &topic.name) {
-        Some(StartedName::Known(topic)) => topic,
-        None => return Err(ErrorCode::UnknownTopicOrPartition),
-        Some(StartedName::Unknown(..)) if started.version < TOPIC_IDS_SINCE => {
-            return Err(ErrorCode::UnknownTopicOrPartition);
-        }
-        Some(StartedName::Unknown(..)) => return Err(ErrorCode::UnknownTopicId),
-    };
-    let state = usize::try_from(index).ok().and_then(|index| topic.partitions.get(index));
-    let state = state.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    if !started.may_write_internal && internal_topics::is_internal(&topic.name) {
-        return Err(ErrorCode::InvalidTopicException);
-    }
-    if state.isr.len() > 1 && broker.is_cut_off() {
-        return Err(ErrorCode::NotLeaderOrFollower);
-    }
-    // A partition without a leader is refused by its shard, so that the client looks for one.
-    if started.acks == Some(-1)
-        && !state.isr.is_empty()
-        && !are_enough_in_sync(state, topic.config.min_insync_replicas)
-    {
-        return Err(ErrorCode::NotEnoughReplicas);
-    }
-    Ok(topic)
-}
-
-/// Whether `wanted` replicas are in sync, or as many as there are. As in Kafka
-/// (`Partition.effectiveMinIsr`), a topic of one replica takes writes whatever
-/// `min.insync.replicas` says.
-fn are_enough_in_sync(state: &PartitionState, wanted: usize) -> bool {
-    state.isr.len() >= state.min_isr(wanted)
 }
 
 impl Started {
@@ -493,23 +312,5 @@ fn answer<'a>(
             answer
         }
         None => PartitionProduceResponse::refused(index, missing),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use millrace_engine::types::NodeId;
-
-    use super::*;
-
-    /// With `min.insync.replicas=2` for all topics, those of one replica took no writes.
-    #[test]
-    fn no_more_replicas_are_waited_for_than_there_are() {
-        let mut state = PartitionState::new_on(NodeId(1));
-        assert!([1, 2].iter().all(|wanted| are_enough_in_sync(&state, *wanted)));
-        state.replicas.push(NodeId(2));
-        assert!(are_enough_in_sync(&state, 1) && !are_enough_in_sync(&state, 2));
-        state.isr.push(NodeId(2));
-        assert!(are_enough_in_sync(&state, 2) && are_enough_in_sync(&state, 3));
     }
 }

@@ -1,0 +1,54 @@
+//! Counts how often three nodes copy and checksum a byte that is replicated.
+
+use std::{cell::Cell, rc::Rc};
+
+use millrace_engine::{
+    batch::{Accepted, HEADER_BYTES, checksum},
+    io::{
+        buf::{Chain, Slice, copied_bytes},
+        fake::checksummed_bytes,
+    },
+};
+
+use super::World;
+use crate::{checker::BatchName, clients, machine::VOTERS};
+
+const PAYLOAD_BYTES: usize = 24 << 10;
+const BATCHES: i32 = 24;
+
+fn large_batch(name: BatchName, now_ms: i64) -> Accepted {
+    let (mut header, payload) = (clients::plain_batch(name, now_ms).header, [7; PAYLOAD_BYTES]);
+    header.batch_length = i32::try_from(HEADER_BYTES - 12 + PAYLOAD_BYTES).expect("small");
+    header.crc = checksum(&header.encode(), [&payload[..]]);
+    Accepted { header, payload: Chain::from(Slice::copy_of(&payload)) }
+}
+
+/// The copies and the checksums of each byte. The client's copy and checksum stand for the leader's
+/// receive and its validation, and the network's copy for a follower's receive.
+fn passes_per_byte(seed: u64) -> Result<(f64, f64), String> {
+    let mut world = World::with_machines(seed, &[], Some(VOTERS));
+    world.form()?;
+    world.is_loaded = false;
+    let (before, acknowledged) = ((copied_bytes(), checksummed_bytes()), Rc::new(Cell::new(0)));
+    for sequence in 0..BATCHES {
+        let (id, state) = world.state(0).expect("the topic exists");
+        let count = acknowledged.clone();
+        let done = move |_| count.set(sequence + 1);
+        clients::produce(world.machine(state.leader), id, (large_batch, (2, sequence)), -1, done);
+        world.run_until("a batch is acknowledged", |_| acknowledged.get() > sequence)?;
+    }
+    let per_byte = |bytes: u64| bytes as f64 / f64::from(BATCHES) / PAYLOAD_BYTES as f64;
+    Ok((per_byte(copied_bytes() - before.0), per_byte(checksummed_bytes() - before.1)))
+}
+
+/// Each node receives a byte, verifies it and copies it into the tail. Each journal copies and
+/// checksums it once more. A seed decides which nodes have journals.
+#[test]
+fn a_journaled_byte_is_copied_nine_times_and_checksummed_six_times() {
+    let all: Vec<_> = (0..8).map(|seed| passes_per_byte(seed).expect("no violation")).collect();
+    for (copies, checksums) in &all {
+        assert!(*copies < 9.5 && *checksums < 6.5, "{all:?}");
+        assert!((copies - checksums - 3.0).abs() < 0.4, "{all:?}");
+    }
+    assert!(all.iter().any(|(copies, _)| *copies > 8.5), "no seed has three journals: {all:?}");
+}
