@@ -328,6 +328,9 @@ pub(crate) const HOP_GROUP_FRAMES_MAX: usize = 64;
 /// A request sends the batches that it holds for other shards once they have so many bytes.
 pub(crate) const HOP_GROUP_BYTES: usize = 128 << 10;
 
+/// Each batch or result of such a message counts as at least so many bytes of a turn.
+pub(crate) const MAILBOX_FRAME_BYTES_MIN: usize = 1 << 10;
+
 /// The bytes of batches that a shard takes from other shards before it yields.
 pub(crate) const MAILBOX_TURN_BYTES: usize = 2 << 20;
 

@@ -156,7 +156,8 @@ fn a_request_costs_no_allocation_for_each_of_its_batches() {
         let rig = Rig::start_with_journal(dir.path(), layout.shards, 4 << 20);
         let (connection, partition) = (rig.connect(0), rig.partition_of(layout.owner));
         let [few, many] = [5, 15].map(|batches| {
-            let frame = frames::produce_to_each(&vec![partition; batches], &frames::batch_of(2, 200));
+            let frame =
+                frames::produce_to_each(&vec![partition; batches], &frames::batch_of(2, 200));
             let send = || (0..KEYED_REQUESTS).for_each(|_| drop(connection.call(&frame)));
             send();
             (batches as u64, rig.measure(send).into_iter().sum())

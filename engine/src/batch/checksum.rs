@@ -20,7 +20,7 @@ pub fn checksum<'a>(
 }
 
 /// As [`checksum`], for a whole batch. It takes one pass if the batch lies in one slice.
-pub(super) fn checksum_of(batch: &Chain) -> u32 {
+pub(crate) fn checksum_of(batch: &Chain) -> u32 {
     let mut unchecked = CHECKED_FROM;
     let mut parts = batch.slices().iter().map(|slice| {
         let part = slice.get(unchecked..).unwrap_or_default();

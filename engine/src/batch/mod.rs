@@ -33,6 +33,7 @@ mod varint;
 
 pub use builder::{BatchBuilder, BatchOptions, BuildError, NewRecord, NewRecordHeader};
 pub use check::{Accepted, Begun, RecordErrors, Rejection, Rules, Unwalked, begin, check};
+pub(crate) use checksum::checksum_of;
 pub use checksum::{checksum, shift_checksum};
 pub use compress::{CodecError, compress, decompress};
 pub use estimate::quick_cap_bytes;

@@ -2,6 +2,8 @@
 //!
 //! A shard sends a limited number of bytes to an owner, and then asks how much more could wait
 //! there. The request follows the batches in the owner's queue, so the response accounts for them.
+//! Only a connection that waits for a full queue can hold batches that are counted and not sent, up
+//! to one [group](super::produce_group).
 
 use crate::{
     io::Env,

@@ -7,7 +7,8 @@ use std::{
 
 use super::{downstream::Downstream, window::Unstored};
 use crate::{
-    batch::Header,
+    batch::{HEADER_BYTES, Header, checksum_of},
+    error::{Error, Kind},
     io::{Env, buf::Chain, link::Link},
     limits::{REPLICATION_READ_BYTES, SMALL_BACKLOG_BYTES, THROTTLE_BURST_MS},
     log::{ColdRead, LogOffsets, Read},
@@ -57,6 +58,8 @@ pub(super) struct Feed<E: Env> {
     /// Whether it is in a queue of its link, or being read for.
     is_queued: Cell<bool>,
     has_ended: Cell<bool>,
+    /// Whether its first batches were found intact.
+    has_verified: Cell<bool>,
     /// How many offsets the follower lacked after the last read from disk.
     lag: Cell<i64>,
     /// If it is throttled: the bytes that it may still send, negative after a larger batch.
@@ -89,6 +92,7 @@ impl<E: Env> Feed<E> {
             lacked_by_both,
             is_queued: Cell::new(false),
             has_ended: Cell::new(false),
+            has_verified: Cell::new(false),
             lag: Cell::new(i64::MAX),
             allowance: Cell::new(None),
             urgency: Cell::new(Urgency::Light),
@@ -196,12 +200,35 @@ impl<E: Env> Feed<E> {
             .max(self.lacked_by_both)
     }
 
+    /// A follower closes its link if a batch has changed in this node's memory, and then subscribes
+    /// again. So the first batches of a feed are verified, and only their partition is stopped.
+    fn may_send(&self, partition: &Partition<E>, batches: &Chain) -> bool {
+        let mut at = 0;
+        while !self.has_verified.get()
+            && let Some(header) = Header::from_chain(batches, at)
+        {
+            let end = batches.len().min(at + header.size_bytes().max(HEADER_BYTES));
+            if checksum_of(&batches.sub(at..end)) != header.crc {
+                let text =
+                    format!("the batch at offset {} is corrupt in memory", header.base_offset);
+                partition.report_corruption(&Error::new(Kind::Corrupt, text));
+                return false;
+            }
+            at = end;
+        }
+        self.has_verified.update(|before| before || at > 0);
+        true
+    }
+
     /// Sends the next batches, which may be none, and asks for another turn if more are left.
     pub(super) fn deliver(self: &Rc<Self>, batches: &Chain) {
         self.is_queued.set(false);
         let Some((partition, downstream)) = self.partition().zip(self.downstream.upgrade()) else {
             return;
         };
+        if !self.may_send(&partition, batches) {
+            return;
+        }
         let (session, offsets, next) = (self.session, partition.log().offsets(), self.next.get());
         let first = Header::from_chain(batches, 0).map(|header| header.base_offset);
         // The log may start inside a batch, and the follower needs the whole batch.

@@ -3,6 +3,7 @@
 use crate::{
     batch::{self, Accepted},
     io::{Env, buf::Chain, mesh::Mesh},
+    limits::{MAILBOX_FRAME_BYTES_MIN, MAILBOX_TURN_BYTES},
     shard::{
         Shard,
         messaging::{
@@ -25,11 +26,13 @@ impl<E: Env> Shard<E> {
             taken_bytes += match &message {
                 ShardMessage::Data { payload, .. } => payload.len(),
                 ShardMessage::Claimed { batch, .. } => batch.batch.payload.len(),
-                ShardMessage::Frames { frames, .. } => frames.iter().map(|it| it.1.len()).sum(),
+                ShardMessage::Frames { frames, .. } => {
+                    frames.iter().map(|it| it.1.len().max(MAILBOX_FRAME_BYTES_MIN)).sum()
+                }
                 _ => 0,
             };
             self.take_message(message);
-            if taken_bytes >= crate::limits::MAILBOX_TURN_BYTES {
+            if taken_bytes >= MAILBOX_TURN_BYTES {
                 taken_bytes = 0;
                 self.env().yield_now().await;
             }

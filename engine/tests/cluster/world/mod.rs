@@ -1,8 +1,8 @@
 //! One run: the cluster forms, suffers faults under load, is healed, and must recover.
 
-mod costs;
 pub mod damage;
 pub mod faults;
+mod large_batches;
 mod mirror;
 pub mod operator;
 mod queue;

@@ -30,6 +30,11 @@ impl UnroutedBatches {
         self.0.borrow().is_empty()
     }
 
+    /// Forgets the batches that their producers have given up.
+    pub(in crate::handler) fn expire(&self, now_ms: u64) {
+        self.0.borrow_mut().retain(|_, (_, at_ms)| now_ms < *at_ms + REFUSED_BATCH_MEMORY_MS);
+    }
+
     /// Keeps a batch for `partition`, as its request has named it.
     pub(in crate::handler) fn keep(&self, partition: impl Hash, header: Header, now_ms: u64) {
         let key = key_of(&partition, &header);

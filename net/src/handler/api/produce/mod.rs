@@ -107,6 +107,9 @@ pub async fn start(
     let (header, request) = request_of(&frame).map_err(report).ok()?;
     let mut started = Started::new(&header, &request);
     let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
+    if !peer.unrouted_batches.is_empty() {
+        peer.unrouted_batches.expire(order::now_ms(broker));
+    }
     let intake = Intake { broker, peer, memory: FrameMemory::of(&frame), keeps: &keeps };
     if intake.take_items(&mut started, &request).await? == Taken::Part {
         // While the request waits, it holds no receive buffers.

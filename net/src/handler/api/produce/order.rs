@@ -39,7 +39,7 @@ impl<'a> Sent<'a> {
     }
 }
 
-fn now_ms(broker: &Broker) -> u64 {
+pub(super) fn now_ms(broker: &Broker) -> u64 {
     broker.shard.env().monotonic_ns() / 1_000_000
 }
 

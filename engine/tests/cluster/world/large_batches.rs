@@ -1,4 +1,4 @@
-//! Counts how often three nodes copy and checksum a byte that is replicated.
+//! The replication of batches whose CRC stands in for a part of the frame's checksum.
 
 use std::{cell::Cell, rc::Rc};
 
@@ -51,4 +51,27 @@ fn a_journaled_byte_is_copied_nine_times_and_checksummed_six_times() {
         assert!((copies - checksums - 3.0).abs() < 0.4, "{all:?}");
     }
     assert!(all.iter().any(|(copies, _)| *copies > 8.5), "no seed has three journals: {all:?}");
+}
+
+/// A batch whose bytes have changed after the leader validated it.
+fn changed_batch(name: BatchName, now_ms: i64) -> Accepted {
+    let payload = Chain::from(Slice::copy_of(&[6; PAYLOAD_BYTES]));
+    Accepted { payload, ..large_batch(name, now_ms) }
+}
+
+fn survive_changed_batch(seed: u64) -> Result<(), String> {
+    let mut world = World::with_machines(seed, &["min.insync.replicas=2"], Some(VOTERS));
+    world.form()?;
+    let (id, state) = world.state(0).expect("the topic exists");
+    let fail = |offset| panic!("the corrupt batch is acknowledged at {offset}");
+    clients::produce(world.machine(state.leader), id, (changed_batch, (2, 0)), -1, fail);
+    world.run_at_most(500, |_| false)?;
+    world.await_acknowledgements()?;
+    world.is_loaded = false;
+    world.check_logs().map(drop)
+}
+
+#[test]
+fn a_batch_that_changes_in_the_memory_of_its_leader_reaches_no_follower_and_stops_no_link() {
+    (0..4).for_each(|seed| survive_changed_batch(seed).expect("no violation"));
 }
