@@ -28,7 +28,7 @@ use millrace_net::{
         config::ClientConfig,
     },
     wire::{
-        ApiHeader, Encoder, Grouped, Item, Request, Topic,
+        ApiHeader, Encoder, Grouped, Item, Message, Request, Topic,
         produce::{PartitionProduceData, ProduceRequest},
     },
 };
@@ -51,7 +51,9 @@ impl Requests {
         self.batches += 1;
         let (mut builder, mut bytes) = (BatchBuilder::new(), Vec::new());
         let record = NewRecord { timestamp_ms: 1, value: Some(&[7; 100]), ..NewRecord::default() };
-        (0..RECORDS).for_each(|_| builder.push(&record).expect("a small record"));
+        for _ in 0..RECORDS {
+            builder.push(&record).expect("a small record");
+        }
         let options = BatchOptions {
             producer_id: ProducerId(1),
             producer_epoch: 0,

@@ -45,3 +45,6 @@ pub mod text;
 pub mod tier;
 pub mod txn;
 pub mod types;
+
+#[cfg(any(test, feature = "fake-io"))]
+pub use crc::checksummed_bytes;

@@ -143,7 +143,7 @@ fn jitter_rolls_some_partitions_before_segment_ms() {
     assert!((10..=30).contains(&rolled), "{rolled} of 40 have rolled after half of segment.ms");
 }
 
-/// Moves the replicas of these partitions from node 3 to node 4 together, as `cluster balance` does.
+/// Moves these partitions from node 3 to node 4 together, as `cluster balance` does.
 fn move_replicas(cluster: &mut Cluster, partitions: std::ops::Range<i32>) {
     let targets = partitions.clone().map(|it| (("busy".into(), it), Some(vec![1, 2, 4]))).collect();
     assert!(cluster.admin().reassign(&targets).expect("a response").is_empty());

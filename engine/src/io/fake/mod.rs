@@ -20,8 +20,6 @@ pub use fault::{FaultPoint, StepFault};
 pub use file::FakeFile;
 pub use random::Random;
 
-pub use crate::crc::checksummed_bytes;
-
 use std::sync::Arc;
 
 use super::{

@@ -86,10 +86,8 @@ mod tests {
     use super::*;
     use crate::{
         batch::{BatchBuilder, BatchOptions, NewRecord},
-        io::{
-            buf::Slice,
-            fake::{Random, checksummed_bytes},
-        },
+        crc::checksummed_bytes,
+        io::{buf::Slice, fake::Random},
         peer::frame::FrameError,
     };
 

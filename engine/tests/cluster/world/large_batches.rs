@@ -4,10 +4,9 @@ use std::{cell::Cell, rc::Rc};
 
 use millrace_engine::{
     batch::{Accepted, HEADER_BYTES, checksum},
-    io::{
-        buf::{Chain, Slice, copied_bytes},
-        fake::checksummed_bytes,
-    },
+    checksummed_bytes,
+    io::buf::{Chain, Slice, copied_bytes},
+    notice::{self, Level},
 };
 
 use super::World;
@@ -23,11 +22,16 @@ fn large_batch(name: BatchName, now_ms: i64) -> Accepted {
     Accepted { header, payload: Chain::from(Slice::copy_of(&payload)) }
 }
 
+fn formed(seed: u64) -> Result<World, String> {
+    notice::set_level(if crate::is_verbose() { Level::Info } else { Level::Fatal });
+    let mut world = World::with_machines(seed, &["min.insync.replicas=2"], Some(VOTERS));
+    world.form().map(|()| world)
+}
+
 /// The copies and the checksums of each byte. The client's copy and checksum stand for the leader's
 /// receive and its validation, and the network's copy for a follower's receive.
 fn passes_per_byte(seed: u64) -> Result<(f64, f64), String> {
-    let mut world = World::with_machines(seed, &[], Some(VOTERS));
-    world.form()?;
+    let mut world = formed(seed)?;
     world.is_loaded = false;
     let (before, acknowledged) = ((copied_bytes(), checksummed_bytes()), Rc::new(Cell::new(0)));
     for sequence in 0..BATCHES {
@@ -60,8 +64,7 @@ fn changed_batch(name: BatchName, now_ms: i64) -> Accepted {
 }
 
 fn survive_changed_batch(seed: u64) -> Result<(), String> {
-    let mut world = World::with_machines(seed, &["min.insync.replicas=2"], Some(VOTERS));
-    world.form()?;
+    let mut world = formed(seed)?;
     let (id, state) = world.state(0).expect("the topic exists");
     let fail = |offset| panic!("the corrupt batch is acknowledged at {offset}");
     clients::produce(world.machine(state.leader), id, (changed_batch, (2, 0)), -1, fail);
