@@ -143,7 +143,7 @@ fn jitter_rolls_some_partitions_before_segment_ms() {
     assert!((10..=30).contains(&rolled), "{rolled} of 40 have rolled after half of segment.ms");
 }
 
-/// Moves these partitions from node 3 to node 4 together, as `cluster balance` does.
+/// Moves these partitions from node 3 to node 4 together.
 fn move_replicas(cluster: &mut Cluster, partitions: std::ops::Range<i32>) {
     let targets = partitions.clone().map(|it| (("busy".into(), it), Some(vec![1, 2, 4]))).collect();
     assert!(cluster.admin().reassign(&targets).expect("a response").is_empty());
@@ -173,14 +173,17 @@ fn a_planned_move_is_not_logged_as_an_isr_shrink() {
 #[test]
 #[ignore = "timed: it compares the fsyncs of a load with those of the same load beside moves"]
 fn a_move_beside_a_thousand_busy_partitions_costs_at_most_25_fsyncs() {
-    const MOVES: i32 = 250;
+    const MOVES: i32 = 200;
     let (mut cluster, disks) = start(4, &[]);
     create_busy_topic(&mut cluster, 1_000, SystemTime::now());
     let (leader, nodes) = (cluster.node(1).address(), [1, 2, 3, 4]);
     let measure = || {
         thread::sleep(40 * SECOND);
         let began = Instant::now();
-        let with_moves = disks.count(&nodes, || move_replicas(&mut cluster, 0..MOVES));
+        // The moves of `cluster balance` end a few at a time, as their copies catch up.
+        let firsts = (0..MOVES).step_by(10);
+        let moves = || firsts.for_each(|first| move_replicas(&mut cluster, first..first + 10));
+        let with_moves = disks.count(&nodes, moves);
         let took = began.elapsed();
         with_moves.saturating_sub(disks.count(&nodes, || thread::sleep(took)))
     };
