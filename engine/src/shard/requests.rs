@@ -1,7 +1,7 @@
 //! Requests to the shard that owns a partition, or to any other shard.
 //!
 //! A new kind of request needs only a type that implements [`Request`]. Produce and read have
-//! messages of their own: frames, which allocate nothing, and `Claimed` for a transactional batch.
+//! messages of their own: frames, alone or in groups, and `Claimed` for a transactional batch.
 
 use crate::{
     io::Env,
