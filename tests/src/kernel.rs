@@ -4,6 +4,7 @@
 //! alone, between fork and exec, and allocates nothing there.
 
 use std::{
+    collections::BTreeMap,
     ffi::{CStr, CString},
     fs, io, mem,
     os::unix::process::CommandExt,
@@ -12,7 +13,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
+use seccompiler::{
+    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
+    SeccompRule,
+};
 
 /// Between two looks at a process that is waited for.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
@@ -212,8 +216,11 @@ const IO_URING_CALLS: [libc::c_long; 3] =
 
 /// A seccomp filter that fails these system calls with EPERM. All other calls pass.
 fn filter_of(calls: &[libc::c_long]) -> BpfProgram {
-    let rules = calls.iter().map(|call| (*call, Vec::new())).collect();
-    let denied = SeccompAction::Errno(libc::EPERM.unsigned_abs());
+    filter_with(calls.iter().map(|call| (*call, Vec::new())).collect(), libc::EPERM)
+}
+
+fn filter_with(rules: BTreeMap<libc::c_long, Vec<SeccompRule>>, error: i32) -> BpfProgram {
+    let denied = SeccompAction::Errno(error.unsigned_abs());
     let architecture = std::env::consts::ARCH.try_into().expect("seccompiler knows it");
     let filter = SeccompFilter::new(rules, SeccompAction::Allow, denied, architecture);
     filter.and_then(BpfProgram::try_from).expect("a valid filter")
@@ -229,16 +236,27 @@ pub fn deny_io_uring(command: &mut Command) {
 
 /// Runs `work` on a thread that is denied io_uring. Its threads and processes inherit that.
 pub fn without_io_uring(work: impl FnOnce() + Send + 'static) {
-    without_calls(&IO_URING_CALLS, work);
+    with_filter(filter_of(&IO_URING_CALLS), work);
 }
 
 /// As [`without_io_uring`], for `vmsplice`.
 pub fn without_vmsplice(work: impl FnOnce() + Send + 'static) {
-    without_calls(&[libc::SYS_vmsplice], work);
+    with_filter(filter_of(&[libc::SYS_vmsplice]), work);
 }
 
-fn without_calls(calls: &[libc::c_long], work: impl FnOnce() + Send + 'static) {
-    let filter = filter_of(calls);
+/// As [`without_io_uring`], but only registering a buffer ring fails, with EINVAL.
+pub fn without_buffer_rings(work: impl FnOnce() + Send + 'static) {
+    const REGISTER_PBUF_RING: u64 = 22;
+    let opcode =
+        SeccompCondition::new(1, SeccompCmpArgLen::Dword, SeccompCmpOp::Eq, REGISTER_PBUF_RING);
+    let rule = opcode.and_then(|it| SeccompRule::new(vec![it])).expect("a valid rule");
+    with_filter(
+        filter_with([(libc::SYS_io_uring_register, vec![rule])].into(), libc::EINVAL),
+        work,
+    );
+}
+
+fn with_filter(filter: BpfProgram, work: impl FnOnce() + Send + 'static) {
     let filtered = thread::spawn(move || {
         seccompiler::apply_filter(&filter).expect("the kernel has seccomp");
         work();

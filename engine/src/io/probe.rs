@@ -13,12 +13,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{file, net::Listener, ring::uring, runtime::RuntimeOptions, sys};
+use super::{buf::Pool, file, net::Listener, ring::Ring, runtime::RuntimeOptions, sys};
 use crate::{
     error::{Error, Kind, Result},
     limits::{
         BIND_RETRIES, BIND_RETRY_INTERVAL, DESCRIPTORS_MIN, DESCRIPTORS_PER_SHARD,
-        FREE_DISK_MIN_BYTES, RING_COMPLETIONS, RING_ENTRIES,
+        FREE_DISK_MIN_BYTES,
     },
 };
 
@@ -70,10 +70,9 @@ pub fn descriptors(needed: u64) -> Result<u64> {
     )))
 }
 
-/// Makes a ring as a shard does, and looks for what came last into the kernel of what is used.
+/// Builds the same ring as a shard. Its pool stays empty, because nothing is received.
 fn ring() -> Result<()> {
-    let ring = uring::build(RING_ENTRIES, RING_COMPLETIONS).map_err(|error| no_ring(&error))?;
-    uring::check_features(&ring).map_err(|error| no_ring(&error))
+    Ring::on_io_uring(Pool::new(0)).map(drop).map_err(|error| no_ring(&error))
 }
 
 fn kernel_release() -> String {
@@ -118,6 +117,9 @@ fn ring_advice(error: &io::Error, setting: &str) -> &'static str {
              `ulimit -l`, systemd's LimitMEMLOCK= or Docker's `--ulimit memlock=-1`"
         }
         (Some(libc::EMFILE | libc::ENFILE), _) => "out of file descriptors; raise `ulimit -n`",
+        (Some(libc::EINVAL), _) => {
+            "incomplete, because this kernel refuses a ring or its buffers; try another kernel"
+        }
         _ => "refused by the kernel; check the kernel log",
     }
 }
@@ -321,6 +323,7 @@ mod tests {
             (libc::ENOSYS, "0", "Linux 6.0"),
             (libc::ENOMEM, "0", "--shards"),
             (libc::EMFILE, "0", "ulimit -n"),
+            (libc::EINVAL, "0", "another kernel"),
             (libc::EIO, "0", "refused"),
         ] {
             let advice = ring_advice(&io::Error::from_raw_os_error(code), setting);

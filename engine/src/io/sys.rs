@@ -323,6 +323,13 @@ pub(super) fn shutdown(socket: BorrowedFd<'_>, how: i32) -> io::Result<()> {
     check(unsafe { libc::shutdown(socket.as_raw_fd(), how) }).map(drop)
 }
 
+/// Sends as much of `bytes` as the socket takes at once.
+pub(super) fn send_now(socket: BorrowedFd<'_>, bytes: &[u8]) -> io::Result<usize> {
+    let flags = libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL;
+    // SAFETY: the kernel reads `bytes` only during the call.
+    count(unsafe { libc::send(socket.as_raw_fd(), bytes.as_ptr().cast(), bytes.len(), flags) })
+}
+
 /// Whether a connection is over in both directions, as after a reset: nothing can be sent on it any
 /// more. One whose other side has only sent its last is not.
 pub(super) fn is_hung_up(socket: BorrowedFd<'_>) -> io::Result<bool> {

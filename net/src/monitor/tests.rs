@@ -15,7 +15,15 @@ fn a_silent_shard_is_stuck_until_it_reports_or_the_node_stops() {
     let counters = Arc::new(ShardCounters::new(1));
     let mut collector = Collector::new(1);
     let (disks, turns) = Default::default();
-    collector.attach(vec![ShardFeed { shard: 3, counters, disks, turns, thread: None, reports }]);
+    collector.attach(vec![ShardFeed {
+        shard: 3,
+        counters,
+        disks,
+        turns,
+        thread: None,
+        io_backend: "epoll",
+        reports,
+    }]);
     let mut verdict_after_report = |age: Duration| {
         let report = Report::Tick(Instant::now() - age, Load::default(), Vec::new());
         assert!(sender.try_send(report).is_ok());

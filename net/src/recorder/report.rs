@@ -81,6 +81,7 @@ pub(crate) struct ShardFeed {
     pub(crate) counters: Arc<ShardCounters>,
     pub(crate) disks: Vec<DiskMetrics>,
     pub(crate) turns: Arc<LongTurns>,
+    pub(crate) io_backend: &'static str,
     /// The `/proc` directory of the shard's thread.
     pub(crate) thread: Option<PathBuf>,
     pub(crate) reports: Receiver<Report>,
@@ -99,7 +100,8 @@ pub(super) fn start(
     shard.env().spawn(report_ticks(shard.clone(), recorder, sender));
     let thread = std::fs::read_link("/proc/thread-self").ok().map(|it| Path::new("/proc").join(it));
     let (disks, turns) = (shard.disk_metrics(), shard.env().long_turns());
-    ShardFeed { shard: shard.id().0, counters, disks, turns, thread, reports }
+    let io_backend = shard.env().io_backend();
+    ShardFeed { shard: shard.id().0, counters, disks, turns, io_backend, thread, reports }
 }
 
 /// Waits for so many report intervals. Returns `false` if the shard stops first.

@@ -6,10 +6,11 @@ use std::fs;
 use millrace_bench::result::RunResult;
 use millrace_tests::{
     broker::{Broker, Options, fresh_folder, may_use_io_uring},
-    cluster::Cluster,
+    cluster::{Cluster, eventually},
     cluster_records::Traffic,
     command::{CONSUME_TIMEOUT, done, done_saying, run},
-    kernel::{Signal, without_io_uring},
+    kernel::{Signal, without_buffer_rings, without_io_uring},
+    port::free_port,
     wire::Connection,
 };
 
@@ -112,6 +113,8 @@ fn the_bench_gets_every_record_back() {
         let text = fs::read_to_string(out.path().join("result.json"));
         let text = text.unwrap_or_else(|error| panic!("{error}: {output:?}"));
         assert!(text.contains(" on ppoll"), "the driver has no ring");
+        assert!(text.contains(r#""I/O backend": "epoll""#), "the broker has none either");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("ran on epoll"), "{output:?}");
         let result = RunResult::from_json(&text).expect("a result");
         let delivery = &result.targets[0].delivery;
         assert_eq!((delivery.acknowledged, delivery.lost, delivery.duplicated), (1_000, 0, 0));
@@ -133,4 +136,55 @@ fn three_nodes_fail_over_under_load() {
         cluster.wait_for_equal_replicas("events-0", &[1, 2, 3]);
         assert_one_fallback_line(&cluster.node(2).log());
     });
+}
+
+#[test]
+fn a_metric_and_the_host_check_agree_with_the_broker_if_only_buffer_rings_are_refused() {
+    let is_on = |backend: &str| {
+        let listener = format!("127.0.0.1:{}", free_port());
+        let _broker = Broker::start(two_shards().with("millrace.metrics.listener", &listener));
+        let line = format!("millrace_shard_io_backend_info{{shard=\"1\",backend=\"{backend}\"}} 1");
+        eventually(&line, || {
+            let page = minreq::get(format!("http://{listener}/metrics")).send().ok()?;
+            page.as_str().ok()?.contains(&line).then_some(())
+        });
+    };
+    if !may_use_io_uring() {
+        return is_on("epoll");
+    }
+    is_on("io_uring");
+    without_buffer_rings(move || {
+        is_on("epoll");
+        let folder = fresh_folder("tune");
+        let output = run(&["tune", "check", "--data-dir", &folder.path().to_string_lossy()], "");
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert!(
+            said.contains("io_uring is incomplete") && !said.contains("all features"),
+            "{said}"
+        );
+    });
+}
+
+/// The host's counters would include other tests, so this looks at the system call of each shard.
+#[test]
+fn an_idle_shard_does_not_sleep_as_if_it_waited_for_a_disk() {
+    const IO_URING_ENTER: &str = "426";
+    const NO_IOWAIT: u64 = 1 << 7;
+    let broker = Broker::start(two_shards());
+    append_and_check(&broker, 0);
+    let threads = fs::read_dir(format!("/proc/{}/task", broker.pid())).expect("it runs").flatten();
+    let read = |thread: &fs::DirEntry, name| fs::read_to_string(thread.path().join(name)).ok();
+    let is_shard = |it: &fs::DirEntry| read(it, "comm").is_some_and(|it| it.starts_with("shard-"));
+    let shards: Vec<_> = threads.filter(is_shard).collect();
+    assert_eq!(shards.len(), 2);
+    for shard in &shards {
+        eventually("the shard sleeps without iowait", || {
+            let call = read(shard, "syscall")?;
+            let words: Vec<_> = call.split(' ').collect();
+            let flags = u64::from_str_radix(words.get(4)?.strip_prefix("0x")?, 16).ok()?;
+            let is_asleep = read(shard, "wchan")?.contains("poll");
+            (if words[0] == IO_URING_ENTER { flags & NO_IOWAIT != 0 } else { is_asleep })
+                .then_some(())
+        });
+    }
 }

@@ -4,7 +4,7 @@ use super::{Finding, Source, source};
 
 /// The only files, or folders, that may hold unsafe code, each with the reason.
 const ALLOWED: [(&str, &str); 8] = [
-    ("engine/src/io/buf/fill.rs", "memory that a cipher writes into"),
+    ("engine/src/io/buf/fill.rs", "memory that a caller writes into"),
     ("engine/src/io/buf/memory.rs", "aligned allocations and huge pages"),
     ("engine/src/io/buf.rs", "aligned memory that the kernel writes into"),
     ("engine/src/io/sys.rs", "system calls that the standard library lacks"),

@@ -1,4 +1,4 @@
-//! Lets a cipher write straight into a buffer.
+//! Lets a caller write straight into a buffer.
 
 use std::{ptr, slice};
 

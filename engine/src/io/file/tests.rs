@@ -36,10 +36,10 @@ fn on_disks_in<T: Future<Output = ()> + 'static>(
     let main = std::sync::Arc::new(main);
     for parent in parents {
         let dir = tempfile::tempdir_in(parent).expect("the directory can be written to");
-        for (at, options) in RuntimeOptions::for_tests(1).on_each_executor().iter().enumerate() {
+        for (at, options) in RuntimeOptions::for_tests(1).on_each_executor().enumerate() {
             let (path, main) = (dir.path().join(at.to_string()), main.clone());
             std::fs::create_dir(&path).expect("the directory is new");
-            let shards = run_shards(options, move |shard| {
+            let shards = run_shards(&options, move |shard| {
                 let (path, main) = (path.clone(), main.clone());
                 async move {
                     let disk = RealDisk::open(&path).await.expect("opens");

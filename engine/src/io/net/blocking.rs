@@ -1,4 +1,4 @@
-//! Receives from a client's blocking socket straight into a buffer.
+//! Calls on a client's blocking socket that the standard library lacks.
 
 use std::{io, net::TcpStream, os::fd::AsFd};
 
@@ -30,4 +30,9 @@ pub fn receive_into(socket: &TcpStream, mut buffer: TailBuf, length: usize) -> i
         }
     }
     Ok(buffer.freeze())
+}
+
+/// Sends the last bytes of a connection if the socket has room for them. It never waits.
+pub fn send_last(socket: &TcpStream, bytes: &[u8]) {
+    let _closes_anyway = sys::send_now(socket.as_fd(), bytes);
 }

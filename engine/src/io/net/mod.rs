@@ -16,7 +16,7 @@ mod tcp;
 
 pub(super) use self::listener::Acceptors;
 pub use self::{
-    blocking::{receive_exact, receive_into},
+    blocking::{receive_exact, receive_into, send_last},
     buffers::BufferKind,
     disconnect::disconnect_clients,
     listener::{Accepted, Listener, remedy},

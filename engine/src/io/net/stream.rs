@@ -166,6 +166,12 @@ impl Stream {
         piece.send(fd.as_fd()).filter(|sent| !sent.as_ref().is_err_and(would_block))
     }
 
+    /// Sends the last bytes of the connection if the socket has room for them. It never waits. No
+    /// other send may be unfinished.
+    pub fn send_last(&self, bytes: &[u8]) {
+        let _closes_anyway = sys::send_now(self.descriptor(), bytes);
+    }
+
     /// Ends both directions: a pending or later [`Stream::recv`] reports the end once what had
     /// arrived is read, and the other side is told.
     pub fn shutdown(&self) {

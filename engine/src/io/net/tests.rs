@@ -39,7 +39,8 @@ fn serve<T: Future<Output = ()> + 'static>(
     mut client: impl FnMut(SocketAddr),
 ) {
     let server = std::sync::Arc::new(server);
-    for io_backend in [IoBackend::IoUring, IoBackend::Epoll] {
+    for io_backend in [IoBackend::IoUring, IoBackend::Epoll].into_iter().filter(|it| it.is_tested())
+    {
         let listener = local_listener();
         let address = listener.local_address();
         let (place, server) = (std::sync::Mutex::new(Some(listener)), server.clone());

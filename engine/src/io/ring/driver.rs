@@ -143,7 +143,9 @@ impl Driver {
         let since = sys::monotonic_ns();
         // What completed meanwhile lets the call return at once: the kernel waits until there is a
         // completion to be taken, not for a new one.
-        self.local.ring.enter_and_wait().expect("a ring in use can be entered");
+        let Local { ring, port, .. } = &*self.local;
+        let slept = if self.stopping { ring.enter_and_wait() } else { ring.sleep(port) };
+        slept.expect("a ring in use can be entered");
         self.local.port.stay_awake();
         self.spin.slept(sys::monotonic_ns() - since);
     }

@@ -10,13 +10,13 @@ mod epoll;
 mod manual;
 mod op;
 mod slot;
-pub(in crate::io) mod uring;
+mod uring;
 
 use std::{
     cell::{Cell, RefCell},
     collections::VecDeque,
     io,
-    os::fd::{FromRawFd, OwnedFd},
+    os::fd::{AsFd, FromRawFd, OwnedFd},
     rc::Rc,
     sync::Arc,
     task::Waker,
@@ -24,7 +24,7 @@ use std::{
 
 use self::{
     epoll::Epoll,
-    slot::{Completion, Slot, Slots, State},
+    slot::{Completion, Request, Slot, Slots, State},
     uring::Uring,
 };
 pub(in crate::io) use self::{
@@ -47,6 +47,8 @@ pub(in crate::io) struct Ring {
     driver: Cell<Option<Waker>>,
     /// Receivers that wait for buffers.
     starved: RefCell<VecDeque<Rc<dyn Sink>>>,
+    /// The operations on files that the kernel has not finished.
+    disk_requests: Cell<usize>,
 }
 
 impl Ring {
@@ -61,11 +63,11 @@ impl Ring {
     }
 
     fn on(backend: Backend) -> Rc<Self> {
-        let (slots, starved) = Default::default();
-        Rc::new(Self { backend, slots, driver: Cell::new(None), starved })
+        let (slots, starved, disk_requests) = Default::default();
+        Rc::new(Self { backend, slots, driver: Cell::new(None), starved, disk_requests })
     }
 
-    fn is_io_uring(&self) -> bool {
+    pub(in crate::io) fn is_io_uring(&self) -> bool {
         matches!(self.backend, Backend::Uring(_))
     }
 
@@ -88,6 +90,9 @@ impl Ring {
     /// Starts the operation in `slot`.
     #[inline]
     fn submit(&self, key: Key, slot: &mut Slot) {
+        if matches!(slot.request, Request::File(..)) {
+            self.disk_requests.update(|count| count + 1);
+        }
         match &self.backend {
             Backend::Uring(uring) => uring.submit(key, slot.request, &mut slot.hold),
             Backend::Epoll(epoll) => epoll.borrow_mut().submit(key, slot),
@@ -148,6 +153,16 @@ impl Ring {
         }
     }
 
+    /// As [`Ring::enter_and_wait`], for the shard of `port`. Only a wait for a disk is iowait.
+    fn sleep(&self, port: &Port) -> io::Result<()> {
+        match &self.backend {
+            Backend::Uring(uring) if self.disk_requests.get() == 0 => {
+                uring.enter_and_idle(port.eventfd.as_fd())
+            }
+            _ => self.enter_and_wait(),
+        }
+    }
+
     /// Whether shared memory shows something to submit, run or take. epoll shares none.
     fn has_work(&self) -> bool {
         matches!(&self.backend, Backend::Uring(uring) if uring.has_work())
@@ -174,6 +189,9 @@ impl Ring {
     fn complete(&self, Completion { key, result, piece, more }: Completion) {
         let mut slots = self.slots.borrow_mut();
         let slot = slots.get(key);
+        if matches!(slot.request, Request::File(..)) {
+            self.disk_requests.update(|count| count - 1);
+        }
         match &mut slot.state {
             State::Waiting(waker) => {
                 let waker = waker.take();

@@ -25,6 +25,14 @@ pub enum IoBackend {
     Epoll,
 }
 
+#[cfg(test)]
+impl IoBackend {
+    /// Whether tests use this backend. A kernel without io_uring needs the variable.
+    pub(in crate::io) fn is_tested(self) -> bool {
+        self != Self::IoUring || std::env::var_os("MILLRACE_TEST_DENY_IO_URING").is_none()
+    }
+}
+
 impl RuntimeOptions {
     pub(super) fn check_backend(&self) -> Result<()> {
         if self.executor == Executor::Glommio && self.io_backend == IoBackend::Epoll {

@@ -66,6 +66,12 @@ impl RealEnv {
         self.world.local.long_turns.clone()
     }
 
+    /// The kernel interface that this shard uses: `io_uring` or `epoll`.
+    #[must_use]
+    pub fn io_backend(&self) -> &'static str {
+        if self.world.local.ring.is_io_uring() { "io_uring" } else { "epoll" }
+    }
+
     /// Starts `task`, which runs to its end or to the shard's.
     pub(super) fn start(&self, task: BoxedTask, class: Class) {
         self.start_unboxed(task, class);

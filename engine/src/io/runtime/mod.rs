@@ -116,13 +116,15 @@ impl RuntimeOptions {
 
     /// For tests: the same options with each executor, on each I/O backend that it can use.
     #[cfg(test)]
-    pub(super) fn on_each_executor(self) -> [Self; 3] {
+    pub(super) fn on_each_executor(self) -> impl Iterator<Item = Self> {
         [
             (Executor::Own, IoBackend::IoUring),
             (Executor::Own, IoBackend::Epoll),
             (Executor::Glommio, IoBackend::IoUring),
         ]
-        .map(|(executor, io_backend)| Self { executor, io_backend, ..self.clone() })
+        .into_iter()
+        .filter(|(_, io_backend)| io_backend.is_tested())
+        .map(move |(executor, io_backend)| Self { executor, io_backend, ..self.clone() })
     }
 }
 

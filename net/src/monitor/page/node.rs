@@ -144,6 +144,10 @@ pub(super) fn shards(page: &mut Page, collector: &Collector) {
     let turns = Distribution::of(collector.shards().iter().map(|it| it.feed.turns.durations()));
     let help = "CPU time of the turns over 2.5 ms, in which a shard did not poll for I/O.";
     page.histograms("millrace_shard_long_turn_seconds", help, [(Labels::new(), turns)]);
+    let backends = collector.shards().iter().map(|it| {
+        ([label("shard", it.feed.shard), label("backend", it.feed.io_backend)].concat(), true)
+    });
+    page.each("millrace_shard_io_backend_info", "The shard's I/O backend.", backends);
 }
 
 pub(super) fn limits(page: &mut Page, collector: &Collector) {

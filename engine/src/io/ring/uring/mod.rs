@@ -3,16 +3,26 @@
 //! Owns the kernel's queues and the receive buffers. Results are the kernel's own.
 
 mod buffers;
+mod idle;
 
-use std::{cell::RefCell, collections::VecDeque, io, os::fd::AsRawFd, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::VecDeque,
+    io,
+    os::fd::{AsRawFd, BorrowedFd},
+    time::Duration,
+};
 
 use io_uring::{
-    IoUring, Probe, cqueue, opcode,
+    EnterFlags, IoUring, Probe, cqueue, opcode,
     squeue::Entry,
     types::{CancelBuilder, Fd, FsyncFlags, SubmitArgs, Timespec},
 };
 
-use self::buffers::{GROUP, ReceiveBuffers};
+use self::{
+    buffers::{GROUP, ReceiveBuffers},
+    idle::{IdleWait, Notifier},
+};
 use super::slot::{Completion, FileCall, Hold, Key, Request, Slots};
 use crate::{
     io::{
@@ -38,19 +48,22 @@ pub(super) struct Uring {
     /// Submissions that found the queue full.
     backlog: RefCell<VecDeque<Entry>>,
     batch: RefCell<Vec<RawCompletion>>,
+    idle_wait: IdleWait,
 }
 
 impl Uring {
     /// An io_uring for the calling thread, which alone may use it.
     pub(super) fn new(pool: Pool) -> io::Result<Self> {
-        let uring = build(RING_ENTRIES, RING_COMPLETIONS)?;
+        let mut uring = build(RING_ENTRIES, RING_COMPLETIONS)?;
         check_features(&uring)?;
+        let idle_wait = IdleWait::new(&mut uring)?;
         let buffers = ReceiveBuffers::register(&uring.submitter(), pool, sys::page_bytes())?;
         Ok(Self {
             uring: RefCell::new(uring),
             buffers: RefCell::new(buffers),
             backlog: RefCell::default(),
             batch: RefCell::default(),
+            idle_wait,
         })
     }
 
@@ -91,16 +104,58 @@ impl Uring {
 
     /// Hands queued submissions to the kernel and lets it run its deferred work here.
     pub(super) fn enter(&self) -> io::Result<()> {
-        self.enter_for(0)
+        self.enter_for(0, EnterFlags::empty())
     }
 
     /// As [`Uring::enter`], and waits until there is a completion. The kernel does not wait if it
-    /// cannot take all submissions first.
+    /// cannot take all submissions first. It counts the wait as iowait.
     pub(super) fn enter_and_wait(&self) -> io::Result<()> {
-        self.enter_for(1)
+        self.enter_for(1, EnterFlags::empty())
     }
 
-    fn enter_for(&self, completions: u32) -> io::Result<()> {
+    /// As [`Uring::enter_and_wait`], while no disk request is in flight. `port` is the eventfd that
+    /// the ring reads.
+    pub(super) fn enter_and_idle(&self, port: BorrowedFd<'_>) -> io::Result<()> {
+        self.idle(Some(port), Duration::MAX, |flags| self.enter_for(1, flags))
+    }
+
+    /// Sleeps without being counted as iowait, if that is cheap. `in_ring` sleeps in the ring.
+    fn idle(
+        &self,
+        port: Option<BorrowedFd<'_>>,
+        timeout: Duration,
+        in_ring: impl FnOnce(EnterFlags) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let flags = self.idle_wait.flags();
+        let IdleWait::Eventfd(notifier) = &self.idle_wait else { return in_ring(flags) };
+        let since_ns = sys::monotonic_ns();
+        let slept = match notifier.is_idle() {
+            true => self.sleep_outside(notifier, port, timeout),
+            false => in_ring(flags),
+        };
+        notifier.slept(sys::monotonic_ns() - since_ns);
+        slept
+    }
+
+    fn sleep_outside(
+        &self,
+        notifier: &Notifier,
+        port: Option<BorrowedFd<'_>>,
+        timeout: Duration,
+    ) -> io::Result<()> {
+        // The kernel signals only the first of a list of deferred work, so the list is emptied after
+        // the signal is turned on.
+        self.uring.borrow_mut().completion().enable_eventfd();
+        let slept = self.enter().and_then(|()| match self.has_results() {
+            true => Ok(false),
+            false => notifier.sleep(&self.uring.borrow(), port, timeout).map(|()| true),
+        });
+        self.uring.borrow_mut().completion().disable_eventfd();
+        if slept? { self.enter() } else { Ok(()) }
+    }
+
+    fn enter_for(&self, completions: u32, flags: EnterFlags) -> io::Result<()> {
+        let flags = (flags | EnterFlags::GETEVENTS).bits();
         loop {
             self.drain_backlog();
             let mut uring = self.uring.borrow_mut();
@@ -109,9 +164,7 @@ impl Uring {
             let wait = if self.backlog.borrow().is_empty() { completions } else { 0 };
             let submitter = uring.submitter();
             // SAFETY: no argument structure is passed.
-            let entered =
-                unsafe { submitter.enter::<libc::sigset_t>(to_submit, wait, GETEVENTS, None) };
-            match entered {
+            match unsafe { submitter.enter::<libc::sigset_t>(to_submit, wait, flags, None) } {
                 Ok(_) => {}
                 // The kernel wants completions taken, or memory back, first: the next turn tries.
                 Err(error) if is_transient(&error) => return Ok(()),
@@ -166,14 +219,18 @@ impl Uring {
     }
 
     /// Submits, and waits at most `timeout` for a completion. Without a timeout and with nothing to
-    /// do the kernel is not called.
+    /// do the kernel is not called. It is for rings without disk requests.
     pub(super) fn enter_within(&self, timeout: Duration) -> io::Result<()> {
         if timeout.is_zero() || !self.backlog.borrow().is_empty() {
             return if self.must_enter(false) { self.enter() } else { Ok(()) };
         }
         let timespec = Timespec::from(timeout);
         let arguments = SubmitArgs::new().timespec(&timespec);
-        match self.uring.borrow().submitter().submit_with_args(1, &arguments) {
+        let in_ring = |flags| {
+            let uring = self.uring.borrow();
+            uring.submitter().submit_with_args_and_flags(1, &arguments, flags).map(drop)
+        };
+        match self.idle(None, timeout, in_ring) {
             Err(error) if error.raw_os_error() != Some(libc::ETIME) && !is_transient(&error) => {
                 Err(error)
             }
@@ -269,15 +326,12 @@ fn entry(request: Request, hold: &mut Hold) -> Entry {
     }
 }
 
-/// `IORING_ENTER_GETEVENTS`.
-const GETEVENTS: u32 = 1;
-
 fn is_transient(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EINTR | libc::EBUSY | libc::EAGAIN | libc::ENOMEM))
 }
 
 /// A ring with deferred task work where the kernel has it (6.1), else a plain one.
-pub(in crate::io) fn build(entries: u32, completions: u32) -> io::Result<IoUring> {
+fn build(entries: u32, completions: u32) -> io::Result<IoUring> {
     let deferred = IoUring::builder()
         .setup_single_issuer()
         .setup_defer_taskrun()
@@ -294,7 +348,7 @@ pub(in crate::io) fn build(entries: u32, completions: u32) -> io::Result<IoUring
 
 /// Checks that `uring` can do all that a shard needs. The error is `Unsupported`, without an error
 /// number, if the kernel is too old.
-pub(in crate::io) fn check_features(uring: &IoUring) -> io::Result<()> {
+fn check_features(uring: &IoUring) -> io::Result<()> {
     // A seccomp filter may allow the setup and deny the other two calls.
     uring.submit()?;
     let mut probe = Probe::new();
