@@ -43,6 +43,16 @@ struct Connection<'a> {
     stream: Stream,
     tls: Option<Session>,
     frames: Frames,
+    /// Whether a send has begun and not finished.
+    has_unsent: bool,
+}
+
+impl Drop for Connection<'_> {
+    fn drop(&mut self) {
+        if let Some(tls) = self.tls.as_mut().filter(|_| !self.has_unsent) {
+            self.stream.send_last(&tls.close());
+        }
+    }
 }
 
 impl ControllerConnections {
@@ -64,7 +74,8 @@ impl ControllerConnections {
     pub(crate) async fn serve(&self, accepted: Accepted) {
         let peer = &self.controller.new_peer(accepted.peer().ip());
         let (stream, frames) = (Stream::attach(accepted), Frames::new(PRE_AUTH_FRAME_CAP_BYTES));
-        let mut connection = Connection { shared: self, peer, stream, tls: None, frames };
+        let mut connection =
+            Connection { shared: self, peer, stream, tls: None, frames, has_unsent: false };
         if !peer.authenticated {
             let ticket = self.logging_in.admit(peer.address);
             let expired = async { peer.audit_failure(None, ticket.expired(&self.env).await) };
@@ -145,13 +156,19 @@ impl Connection<'_> {
 
     /// Adds the next bytes to the frames, outside the receive buffers.
     async fn receive(&mut self, ticket: &Ticket) -> Option<()> {
+        if self.tls.as_ref().is_some_and(Session::has_ended) {
+            return None;
+        }
         let mut slice = self.stream.recv().await.ok()??;
         ticket.received(slice.len());
         if let Some(tls) = &mut self.tls {
             let is_login = tls.is_handshaking();
             let (plain, pending) = (tls.receive_all(&slice), tls.take_pending());
-            if let (Err(reason), true) = (&plain, is_login) {
-                self.peer.audit_failure(None, reason);
+            let ControllerConnections { recorder, env, .. } = self.shared;
+            match &plain {
+                Err(reason) if is_login => self.peer.audit_failure(None, reason),
+                Err(reason) => recorder.tls_failed(self.peer.address, env.monotonic_ns(), reason),
+                Ok(_) => {}
             }
             self.send_bytes(&pending).await?;
             slice = Slice::copy_of(&plain.ok()?);
@@ -170,8 +187,11 @@ impl Connection<'_> {
     }
 
     /// A client that does not read would keep what it sends meanwhile in the receive buffers.
-    async fn send_bytes(&self, bytes: &[u8]) -> Option<()> {
+    async fn send_bytes(&mut self, bytes: &[u8]) -> Option<()> {
         let (chain, shared) = (Chain::from(Slice::copy_of(bytes)), self.shared);
-        race(self.stream.send(&chain), shared.env.sleep(shared.timeout)).await?.ok()
+        self.has_unsent = true;
+        race(self.stream.send(&chain), shared.env.sleep(shared.timeout)).await?.ok()?;
+        self.has_unsent = false;
+        Some(())
     }
 }

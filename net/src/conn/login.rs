@@ -79,9 +79,11 @@ async fn handshake(
         ((plain, user), session) = pause_reading(shared, frames, step).await??;
         user.into_iter().for_each(|user| login.set_certificate_user(user));
     }
-    plain.extend(session.receive_all(&frames.take_all()).map_err(audit).ok()?);
+    shared.tls.set(Transport::new(session, broker.shard.pool().clone())).ok()?;
+    let ciphertext = frames.take_all();
     frames.push(Slice::copy_of(&plain));
-    shared.tls.set(Transport::new(session, broker.shard.pool().clone())).ok()
+    shared.decrypt(Slice::copy_of(&ciphertext), frames);
+    (!shared.closing.get()).then_some(())
 }
 
 async fn authenticate(shared: &Rc<Shared>, frames: &mut Frames) -> Option<()> {

@@ -27,7 +27,7 @@ mod writer;
 use std::{
     cell::{Cell, OnceCell, RefCell},
     collections::{BTreeMap, VecDeque},
-    io,
+    fmt, io,
     pin::pin,
     rc::{Rc, Weak},
     time::Duration,
@@ -156,13 +156,25 @@ impl Shared {
     async fn send(&self, plain: &Chain) -> io::Result<()> {
         match self.tls.get() {
             None => self.stream.send(plain).await,
-            Some(tls) => Box::pin(tls.send(&self.stream, plain)).await,
+            Some(tls) => Box::pin(tls.send(&self.stream, plain)).await.inspect_err(|error| {
+                error.get_ref().inspect(|cause| self.end_for_tls(cause));
+            }),
         }
+    }
+
+    /// Logs a TLS error, and ends the connection with its alert.
+    fn end_for_tls(&self, cause: &dyn fmt::Display) {
+        if !self.closing.get() {
+            let now_ns = self.broker.shard.env().monotonic_ns();
+            self.broker.recorder.tls_failed(self.peer.address, now_ns, cause);
+        }
+        self.end();
     }
 
     /// Closes without waiting for answers to be taken.
     fn end(&self) {
         self.close();
+        self.tls.get().inspect(|tls| tls.close(&self.stream));
         self.stream.shutdown();
     }
 }
@@ -324,7 +336,9 @@ impl Shared {
 /// Serves one connection until it ends, on the calling shard.
 pub async fn serve(connections: Rc<Connections>, arrival: Arrival) {
     // Over the limit, dropping the socket closes it.
-    let Some(_place) = connections.counts.take_of_listener(arrival.listener) else {
+    let place =
+        connections.counts.take_of_listener(connections.broker.image().config(), arrival.listener);
+    let Some(_place) = place else {
         let (broker, address) = (&connections.broker, arrival.accepted.peer().ip());
         let now_ns = broker.shard.env().monotonic_ns();
         return broker.recorder.refused(Refusal::ListenerLimit, address, now_ns);

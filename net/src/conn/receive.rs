@@ -12,7 +12,7 @@ use millrace_engine::{
 };
 
 use super::{Shared, budget::Class, frames::Frames, wait::pause_reading};
-use crate::{limits, recorder::Bottleneck};
+use crate::{limits, recorder::Bottleneck, security::tls::Transport};
 
 /// Adds the next bytes to `frames`; `None` at the end of the connection, however it ends. Waits on
 /// no timer of its own: `sweep` nudges a connection that idles or stalls.
@@ -20,7 +20,8 @@ pub(super) async fn receive(shared: &Rc<Shared>, frames: &mut Frames) -> Option<
     let before_bytes = frames.held_bytes();
     while frames.held_bytes() == before_bytes {
         shared.begun(frames.held_bytes());
-        if shared.closing.get() || shared.broker.shard.is_stopping() {
+        let has_ended = shared.tls.get().is_some_and(Transport::has_ended);
+        if has_ended || shared.closing.get() || shared.broker.shard.is_stopping() {
             return None;
         }
         if shared.stream.pool_pressure() || shared.nudge.is_fired() || frames.is_scattered() {
@@ -101,16 +102,21 @@ impl Shared {
             || self.socket_buffer.is_quota_below(read_ahead_bytes)
     }
 
-    /// Adds received bytes to `frames`. An invalid TLS record ends the connection.
+    /// Counts received bytes, and adds them to `frames`.
     pub(super) fn received(&self, slice: Slice, frames: &mut Frames) {
         self.heard(slice.len());
         if let Some(ticket) = &*self.ticket.borrow() {
             ticket.received(slice.len());
         }
+        self.decrypt(slice, frames);
+    }
+
+    /// Adds the contents of `slice` to `frames`. An invalid TLS record ends the connection.
+    pub(super) fn decrypt(&self, slice: Slice, frames: &mut Frames) {
         match self.tls.get().map(|tls| tls.decrypt(&slice)) {
             None => frames.push(slice),
             Some(Ok(plain)) => plain.slices().iter().for_each(|it| frames.push(it.clone())),
-            Some(Err(_)) => self.end(),
+            Some(Err(cause)) => self.end_for_tls(&cause),
         }
     }
 

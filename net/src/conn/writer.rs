@@ -27,9 +27,8 @@ pub(super) async fn run(shared: Rc<Shared>) {
         }
         shared.broker.recorder.answered(api, received_ns, shared.broker.shard.env());
     }
-    shared.close();
+    shared.end();
     shared.abandon();
-    shared.stream.shutdown();
 }
 
 /// The next work; `None` when the reader is gone and all is done.

@@ -61,6 +61,17 @@ impl<'a> Handshaker<'a> {
     }
 
     pub(super) async fn connect(mut self, host: String) -> Result<SecureLink, Failure> {
+        let node = self.run_as_caller(host).await;
+        self.finish(node)
+    }
+
+    pub(super) async fn accept(mut self) -> Result<SecureLink, Failure> {
+        let node = self.run_as_listener().await;
+        self.finish(node)
+    }
+
+    /// Returns the other node's ID.
+    async fn run_as_caller(&mut self, host: String) -> Result<i32, Failure> {
         let security = &self.network.security;
         if let Some(context) = security.tls().cloned() {
             self.tls = Some(self.compute(move || context.connect(&host)).await?);
@@ -74,14 +85,11 @@ impl<'a> Handshaker<'a> {
             None => self.introduce().await?,
         }
         // Without names, TLS or SCRAM has authenticated the other node as it would in Kafka.
-        let node = match security.names_nodes() {
-            true => self.identify().await?,
-            false => self.receive_node().await?,
-        };
-        Ok(self.finish(node))
+        if security.names_nodes() { self.identify().await } else { self.receive_node().await }
     }
 
-    pub(super) async fn accept(mut self) -> Result<SecureLink, Failure> {
+    /// Returns the other node's ID.
+    async fn run_as_listener(&mut self) -> Result<i32, Failure> {
         let security = &self.network.security;
         self.tls = security.tls().map(|context| context.accept()).transpose()?;
         let node = match security.users().filter(|_| !security.names_nodes()) {
@@ -91,11 +99,14 @@ impl<'a> Handshaker<'a> {
         // The other node is known, and may send frames right after its last message.
         self.ticket = None;
         self.introduce().await?;
-        Ok(self.finish(node))
+        Ok(node)
     }
 
-    fn finish(self, node: i32) -> SecureLink {
-        SecureLink::new(self.stream, self.tls, self.network.pool.clone(), node, &self.unread)
+    fn finish(mut self, node: Result<i32, Failure>) -> Result<SecureLink, Failure> {
+        if let Some(tls) = self.tls.as_mut().filter(|_| node.is_err()) {
+            self.stream.send_last(&tls.close());
+        }
+        Ok(SecureLink::new(self.stream, self.tls, self.network.pool.clone(), node?, &self.unread))
     }
 
     async fn introduce(&mut self) -> Result<(), Failure> {
@@ -240,6 +251,9 @@ impl<'a> Handshaker<'a> {
     async fn receive_more(&mut self) -> Result<(), Failure> {
         if self.received_bytes > PEER_HANDSHAKE_BYTES_MAX {
             return Err("the handshake is too long".into());
+        }
+        if self.tls.as_ref().is_some_and(Session::has_ended) {
+            return Err(self.closed());
         }
         let bytes = self.stream.recv().await.ok().flatten().ok_or_else(|| self.closed())?.to_vec();
         self.received_bytes += bytes.len();

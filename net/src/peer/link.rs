@@ -1,11 +1,19 @@
 //! A link to a node that has authenticated, with or without TLS.
 
-use std::{cell::RefCell, collections::VecDeque, io};
+use std::{
+    cell::{Cell, RefCell},
+    collections::VecDeque,
+    fmt::Display,
+    io,
+};
 
-use millrace_engine::io::{
-    buf::{Chain, Pool, Slice},
-    link::{Link, LocalFuture},
-    net::Stream,
+use millrace_engine::{
+    io::{
+        buf::{Chain, Pool, Slice},
+        link::{Link, LocalFuture},
+        net::Stream,
+    },
+    notice,
 };
 
 use crate::security::tls::{Session, Transport};
@@ -15,6 +23,7 @@ pub(super) struct SecureLink {
     tls: Option<Transport>,
     node: i32,
     unread: RefCell<VecDeque<Slice>>,
+    is_closed: Cell<bool>,
 }
 
 impl SecureLink {
@@ -28,7 +37,22 @@ impl SecureLink {
     ) -> Self {
         let unread = (!unread.is_empty()).then(|| Slice::copy_of(unread));
         let tls = tls.map(|session| Transport::new(session, pool));
-        Self { stream, tls, node, unread: RefCell::new(unread.into_iter().collect()) }
+        let unread = RefCell::new(unread.into_iter().collect());
+        Self { stream, tls, node, unread, is_closed: Cell::new(false) }
+    }
+
+    /// Logs a TLS error, and closes the link with its alert.
+    fn fail(&self, cause: &dyn Display) {
+        if !self.is_closed.get() {
+            notice!("millrace: closed a link with node {}: {cause}", self.node);
+        }
+        self.close();
+    }
+}
+
+impl Drop for SecureLink {
+    fn drop(&mut self) {
+        self.tls.as_ref().inspect(|tls| tls.close(&self.stream));
     }
 }
 
@@ -40,7 +64,11 @@ impl Link for SecureLink {
                     return Some(slice);
                 }
                 let Some(tls) = &self.tls else { return Link::receive(&self.stream).await };
-                let plain = tls.decrypt(&self.stream.recv().await.ok()??).ok()?;
+                if tls.has_ended() {
+                    return None;
+                }
+                let plain = tls.decrypt(&self.stream.recv().await.ok()??);
+                let plain = plain.map_err(|cause| self.fail(&cause)).ok()?;
                 self.unread.borrow_mut().extend(plain.slices().iter().cloned());
             }
         })
@@ -48,7 +76,11 @@ impl Link for SecureLink {
 
     fn send<'a>(&'a self, bytes: &'a Chain) -> LocalFuture<'a, io::Result<()>> {
         match &self.tls {
-            Some(tls) => Box::pin(tls.send(&self.stream, bytes)),
+            Some(tls) => Box::pin(async {
+                tls.send(&self.stream, bytes).await.inspect_err(|error| {
+                    error.get_ref().inspect(|cause| self.fail(cause));
+                })
+            }),
             None => Link::send(&self.stream, bytes),
         }
     }
@@ -62,6 +94,8 @@ impl Link for SecureLink {
     }
 
     fn close(&self) {
+        self.is_closed.set(true);
+        self.tls.as_ref().inspect(|tls| tls.close(&self.stream));
         self.stream.shutdown();
     }
 

@@ -153,8 +153,17 @@ impl Recorder {
         reason: &dyn std::fmt::Display,
     ) {
         self.count(|it| it.refusals(refusal).add(1));
-        let address = address.to_canonical();
         let verb = if matches!(refusal, Refusal::Memory) { "closed" } else { "refused" };
+        self.log_closed(verb, address, now_ns, reason);
+    }
+
+    /// Logs a TLS error after the handshake.
+    pub(crate) fn tls_failed(&self, address: IpAddr, now_ns: u64, cause: &dyn std::fmt::Display) {
+        self.log_closed("closed", address, now_ns, cause);
+    }
+
+    fn log_closed(&self, verb: &str, address: IpAddr, now_ns: u64, reason: &dyn std::fmt::Display) {
+        let address = address.to_canonical();
         self.refusal_lines.borrow_mut().log(
             Duration::from_nanos(now_ns),
             Level::Warn,

@@ -93,10 +93,14 @@ fn call(uri: &Uri, tls: Option<&tls::Context>, form: Option<&Form>) -> Outcome {
 
 async fn exchange(stream: Transport, request: Request<Full<Bytes>>) -> Outcome {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
+    let connection = tokio::spawn(connection);
     let response = sender.send_request(request).await?;
     if !response.status().is_success() {
         return Err(format!("the server responded with {}", response.status()).into());
     }
-    Ok(Limited::new(response.into_body(), SECURITY_FILE_BYTES_MAX).collect().await?.to_bytes())
+    let body = Limited::new(response.into_body(), SECURITY_FILE_BYTES_MAX).collect().await?;
+    // Without its sender, the connection sends close_notify and ends.
+    drop(sender);
+    let _has_the_body = connection.await;
+    Ok(body.to_bytes())
 }

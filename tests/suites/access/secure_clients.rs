@@ -5,6 +5,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
+    time::Duration,
 };
 
 use millrace_tests::{
@@ -14,6 +15,7 @@ use millrace_tests::{
     kafka::{self, Installation, Kafka},
     logins::{Listeners, Login, MECHANISMS, PASSWORD},
     port::free_port,
+    speed,
 };
 
 use crate::access::security_tools::{
@@ -59,7 +61,7 @@ fn assert_client_logs_in(client: Command) {
     assert_logins(client, &listeners, &[listeners.start(&[])], &[]);
 }
 
-fn python(client: &str) -> Command {
+fn python(script: &str) -> Command {
     let (cache, lock) =
         (install::cache("clients").expect("a cache"), source("python/requirements.txt"));
     let (home, wanted) = (cache.join("python"), fs::read_to_string(&lock).expect("the lock file"));
@@ -69,20 +71,58 @@ fn python(client: &str) -> Command {
     });
     installed.expect("the Python clients");
     let mut python = Command::new(home.join("bin/python"));
-    python.arg(source("python/secure.py")).arg(client);
+    python.arg(source(script));
+    python
+}
+
+fn secure_python(client: &str) -> Command {
+    let mut python = python("python/secure.py");
+    python.arg(client);
     python
 }
 
 #[test]
 #[ignore = "needs Python"]
+fn aiokafka_stops_at_once_over_tls() {
+    let listeners = Listeners::default();
+    let (_broker, login) = (listeners.start(&[]), listeners.login("SSL", ""));
+    let printed = install::output(python("python/stopping.py").args([login.address, login.ca]));
+    let printed = printed.expect("the client runs");
+    let times: Vec<f64> = printed.lines().map(|it| it.parse().expect("seconds")).collect();
+    // Without an answer to its close_notify, it waits for 30 s.
+    let most = speed::limit(Duration::from_secs(1)).as_secs_f64().min(25.0);
+    assert!(times.len() == 2 && times.iter().all(|it| *it < most), "{times:?}");
+}
+
+/// Java asks for a new key with each record that it reads beyond its limit.
+#[test]
+#[ignore = "needs Java and Maven"]
+fn java_stays_connected_when_it_reaches_the_limit_of_a_key() {
+    let listeners = Listeners::default();
+    let (broker, login) = (listeners.start(&[]), listeners.login("SSL", ""));
+    done(&broker, &words("topics create large --partitions 4"), "");
+    done(&broker, &words("bench load --topic large --records 3000 --record-size 10000"), "");
+    let limits = listeners.path("java.security");
+    fs::write(&limits, "jdk.tls.keyLimits=AES/GCM/NoPadding KeyUpdate 2^22").expect("a file");
+    let program = source("java/Reconnects.java").display().to_string();
+    let mut java = Installation::fetch().expect("Kafka's jars").java(&program, 256);
+    java.env("JAVA_TOOL_OPTIONS", format!("-Djava.security.properties={limits}"));
+    let printed =
+        install::output(java.args([&login.address, &login.ca, "3000"])).expect("it reads");
+    assert_eq!(printed.lines().last(), Some("0 connections closed"));
+    assert!(!broker.log().contains("TLS:"), "{}", broker.log());
+}
+
+#[test]
+#[ignore = "needs Python"]
 fn librdkafka_logs_in_only_with_valid_credentials() {
-    assert_client_logs_in(python("librdkafka"));
+    assert_client_logs_in(secure_python("librdkafka"));
 }
 
 #[test]
 #[ignore = "needs Python"]
 fn kafka_python_logs_in_only_with_valid_credentials() {
-    assert_client_logs_in(python("kafka-python"));
+    assert_client_logs_in(secure_python("kafka-python"));
 }
 
 #[test]

@@ -12,6 +12,7 @@ use std::{
     io::{self, IoSlice, Read, Write},
     net::{Shutdown, TcpStream, ToSocketAddrs},
     os::fd::{AsFd, BorrowedFd},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -61,7 +62,7 @@ pub struct Link {
 /// The sending half of a [`Link`].
 #[derive(Debug)]
 pub struct Writer {
-    stream: TcpStream,
+    stream: Arc<TcpStream>,
     /// The timeout for writing one request: `request.timeout.ms`.
     request_timeout: Duration,
     address: String,
@@ -118,7 +119,7 @@ impl Link {
 
     /// As [`Link::open`], over a connection that is there.
     pub(super) fn over(
-        mut stream: TcpStream,
+        stream: TcpStream,
         address: &str,
         config: &ClientConfig,
         security: &ClientSecurity,
@@ -137,8 +138,8 @@ impl Link {
                      otherwise it may have reached a limit of connections"
             }
         };
-        let deadline = Instant::now() + request_timeout;
-        let halves = session.map(|it| tls::handshake(it, &mut stream, address, deadline));
+        let (stream, deadline) = (Arc::new(stream), Instant::now() + request_timeout);
+        let halves = session.map(|it| tls::handshake(it, &stream, address, deadline));
         let (encryptor, decryptor) = halves.transpose()?.unzip();
         let mut link = Self {
             writer: Writer {
@@ -345,8 +346,15 @@ impl Writer {
 
     /// Sends what [`Writer::encode`] has returned.
     pub(super) fn write(&mut self, bytes: &Chain) -> Result<()> {
-        write_chain(&mut self.stream, bytes, self.request_timeout)
-            .map_err(|error| ClientError::from_io(&self.address, &error))
+        write_chain(&self.stream, bytes, self.request_timeout)
+            .map_err(|error| ClientError::from_io(&self.address, &error))?;
+        self.note_sent();
+        Ok(())
+    }
+
+    /// The socket has taken all bytes of [`Writer::encode`], so the link can be closed in order.
+    pub(super) fn note_sent(&self) {
+        self.tls.as_ref().inspect(|tls| tls.note_sent());
     }
 
     /// The bytes that [`Writer::send_as`] would send. With TLS, they must be sent next.
@@ -392,6 +400,7 @@ impl Writer {
 
     /// Ends the connection in both directions, so that a blocked reader returns.
     pub fn shutdown(&self) {
+        self.tls.as_ref().inspect(|tls| tls.close());
         // The peer may have closed first, which is as good.
         let _ = self.stream.shutdown(Shutdown::Both);
     }
@@ -434,7 +443,7 @@ impl Reader {
             .map_err(|error| ClientError::from_io(&self.address, &error))?;
         let mut prefix = [0; 4];
         match &mut self.tls {
-            Some(tls) => tls.take(&mut self.stream, prefix.len())?.copy_to(0, &mut prefix),
+            Some(tls) => tls.take(&self.stream, prefix.len())?.copy_to(0, &mut prefix),
             None => self.fill(&mut prefix)?,
         }
         response_length(prefix, FRAME_CAP_BYTES)
@@ -443,7 +452,7 @@ impl Reader {
 
     fn receive_body(&mut self, length: usize, pool: Option<&Pool>) -> Result<Chain> {
         if let Some(tls) = &mut self.tls {
-            return tls.take(&mut self.stream, length);
+            return tls.take(&self.stream, length);
         }
         let mut frame = Chain::new();
         while frame.len() < length {
@@ -470,6 +479,7 @@ impl Reader {
         if self.tls.as_ref().is_some_and(Decryptor::has_unread) {
             return Ok(true);
         }
+        self.tls.as_ref().map_or(Ok(()), Decryptor::check_open)?;
         let failed = |error: io::Error| ClientError::from_io(&self.address, &error);
         if let Err(error) = set_read_deadline(&self.stream, Some(deadline)) {
             return if error.kind() == io::ErrorKind::TimedOut {
@@ -524,7 +534,7 @@ fn invalid_response(address: &str, error: &DecodeError) -> ClientError {
 /// Writes `frame` within `request_timeout`; a peer that takes no bytes, or takes them one by one,
 /// is given up. The socket's own timeout bounds each write, so that the clock is read where one
 /// fell short.
-fn write_chain(stream: &mut TcpStream, frame: &Chain, request_timeout: Duration) -> io::Result<()> {
+fn write_chain(mut stream: &TcpStream, frame: &Chain, request_timeout: Duration) -> io::Result<()> {
     let deadline = Instant::now() + request_timeout;
     for slices in frame.slices().chunks(SLICES_PER_WRITE) {
         let mut pieces: Vec<IoSlice<'_>> = slices.iter().map(|slice| IoSlice::new(slice)).collect();

@@ -107,12 +107,13 @@ impl NonblockingLink {
     fn write(&mut self) -> Result<()> {
         while self.has_unsent() {
             let pieces = Vec::from_iter(self.unsent.slices().iter().map(|it| IoSlice::new(it)));
-            match self.link.writer.stream.write_vectored(&pieces) {
+            match (&*self.link.writer.stream).write_vectored(&pieces) {
                 Ok(count) => self.unsent = self.unsent.sub(count..self.unsent.len()),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
                 Err(error) => return Err(self.failure(&error)),
             }
         }
+        self.link.writer.note_sent();
         Ok(())
     }
 
@@ -140,7 +141,14 @@ impl NonblockingLink {
     pub fn next_response(&mut self) -> Result<Option<Chain>> {
         let address = &self.link.reader.address;
         let frame = next_frame(&mut self.received).map_err(|it| invalid_response(address, &it))?;
-        let Some(frame) = frame else { return Ok(None) };
+        let Some(frame) = frame else {
+            return self
+                .link
+                .reader
+                .tls
+                .as_ref()
+                .map_or(Ok(None), |it| it.check_open().and(Ok(None)));
+        };
         let Some((id, _)) = self.in_flight.pop_front() else {
             let message = format!("{address} sent a response without a request");
             return Err(ClientError::new(Kind::Protocol, message));

@@ -6,11 +6,17 @@ use std::{
     fmt,
     io::{self, Read, Write},
     net::TcpStream,
-    sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, LazyLock, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Instant,
 };
 
-use millrace_engine::io::buf::{Chain, Pool};
+use millrace_engine::io::{
+    buf::{Chain, Pool},
+    net::send_last,
+};
 
 use super::set_read_deadline;
 use crate::{
@@ -30,23 +36,42 @@ const READ_BYTES_MAX: usize = BUFFER_BYTES - RECORD_BYTES;
 /// All links reuse these buffers, because fresh pages cost more than the cipher.
 static BUFFERS: LazyLock<Pool> = LazyLock::new(|| Pool::new(64 << 20));
 
-#[derive(Clone)]
-struct SharedSession(Arc<Mutex<Session>>);
+/// The session of both halves. It is closed when the last of them is dropped.
+struct SharedSession {
+    session: Mutex<Session>,
+    socket: Arc<TcpStream>,
+    /// Whether the socket has not taken all records that were encrypted.
+    has_unsent: AtomicBool,
+}
 
 impl SharedSession {
     fn lock(&self) -> MutexGuard<'_, Session> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.session.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sends `close_notify`, or the alert for an error. It does not wait for a stalled broker.
+    fn close(&self) {
+        let alert = self.lock().close();
+        if !alert.is_empty() && !self.has_unsent.load(Ordering::Relaxed) {
+            send_last(&self.socket, &alert);
+        }
+    }
+}
+
+impl Drop for SharedSession {
+    fn drop(&mut self) {
+        self.close();
     }
 }
 
 /// The sending half of a session.
 pub(super) struct Encryptor {
-    session: SharedSession,
+    session: Arc<SharedSession>,
 }
 
 /// The receiving half of a session.
 pub(in crate::client) struct Decryptor {
-    session: SharedSession,
+    session: Arc<SharedSession>,
     address: String,
     ciphertext: Vec<u8>,
     /// Decrypted bytes that no frame has taken yet.
@@ -58,11 +83,13 @@ pub(in crate::client) struct Decryptor {
 /// Runs the client's side of a handshake. Its last message leaves with the first request.
 pub(super) fn handshake(
     session: Session,
-    stream: &mut TcpStream,
+    socket: &Arc<TcpStream>,
     address: &str,
     deadline: Instant,
 ) -> Result<(Encryptor, Decryptor)> {
-    let session = SharedSession(Arc::new(Mutex::new(session)));
+    let (stream, has_unsent) = (&**socket, AtomicBool::new(false));
+    let session = SharedSession { session: session.into(), socket: socket.clone(), has_unsent };
+    let session = Arc::new(session);
     let mut decryptor = Decryptor {
         session: session.clone(),
         address: address.to_owned(),
@@ -70,17 +97,14 @@ pub(super) fn handshake(
         unread: Chain::new(),
         is_accepted: false,
     };
-    let flush = |stream: &mut TcpStream| {
-        let mut flight = Vec::new();
-        session.lock().flush(|bytes| flight.extend_from_slice(bytes));
+    let flush = |mut stream: &TcpStream| {
+        let flight = session.lock().take_pending();
         stream.write_all(&flight)
     };
     while session.lock().is_handshaking() {
         let sent = flush(stream).and_then(|()| set_read_deadline(stream, Some(deadline)));
         sent.map_err(|error| ClientError::from_io(address, &error))?;
         if let Err(error) = decryptor.read_once(stream, 0) {
-            // The alert tells the broker why.
-            let _may_be_closed = flush(stream);
             return Err(error.if_dropped("check that this is a TLS listener for clients"));
         }
     }
@@ -91,7 +115,18 @@ impl Encryptor {
     /// Returns the records for `frame`, which must be sent in the order of these calls.
     pub(super) fn encrypt(&self, frame: &Chain) -> Result<Chain> {
         let records = self.session.lock().encrypt(frame, ChainBuilder::new(&BUFFERS, BUFFER_BYTES));
-        records.map_err(|cause| ClientError::new(Kind::Unreachable, cause))
+        let records = records.map_err(|cause| ClientError::new(Kind::Unreachable, cause))?;
+        self.session.has_unsent.store(true, Ordering::Relaxed);
+        Ok(records)
+    }
+
+    /// The socket has taken all records of [`Encryptor::encrypt`].
+    pub(super) fn note_sent(&self) {
+        self.session.has_unsent.store(false, Ordering::Relaxed);
+    }
+
+    pub(super) fn close(&self) {
+        self.session.close();
     }
 }
 
@@ -110,12 +145,20 @@ impl Decryptor {
         })
     }
 
+    /// Fails as at the end of the stream if the broker has sent `close_notify`.
+    pub(in crate::client) fn check_open(&self) -> Result<()> {
+        match self.session.lock().has_ended() {
+            true => Err(ClientError::from_io(&self.address, &io::ErrorKind::UnexpectedEof.into())),
+            false => Ok(()),
+        }
+    }
+
     pub(super) fn has_unread(&self) -> bool {
         !self.unread.is_empty()
     }
 
     /// Reads from `stream` until there are `length` decrypted bytes, and takes them.
-    pub(super) fn take(&mut self, stream: &mut TcpStream, length: usize) -> Result<Chain> {
+    pub(super) fn take(&mut self, stream: &TcpStream, length: usize) -> Result<Chain> {
         while self.unread.len() < length {
             self.read_once(stream, length - self.unread.len())?;
         }
@@ -125,7 +168,8 @@ impl Decryptor {
         Ok(taken)
     }
 
-    fn read_once(&mut self, stream: &mut TcpStream, missing_bytes: usize) -> Result<()> {
+    fn read_once(&mut self, mut stream: &TcpStream, missing_bytes: usize) -> Result<()> {
+        self.check_open()?;
         let wanted = (missing_bytes + RECORD_BYTES).min(READ_BYTES_MAX);
         self.ciphertext.resize(self.ciphertext.len().max(wanted), 0);
         let count = match stream.read(&mut self.ciphertext) {

@@ -101,6 +101,7 @@ impl<T> Responses<T> {
                 state.settle(self.node, outcomes, done);
             }
         }
+        self.tls.as_ref().map_or(Ok(()), Decryptor::check_open)?;
         Ok(None)
     }
 }
@@ -381,6 +382,9 @@ impl<T> DirectProducer<T> {
     /// Settles the requests that `node` has answered, or with `acks=0` has been sent.
     fn receive(&mut self, node: i32) -> Result<()> {
         let Some(connection) = self.connections.get_mut(&node) else { return Ok(()) };
+        if connection.responses.tls.is_some() && self.poller.has_sent(node) {
+            connection.writer.note_sent();
+        }
         if connection
             .responses
             .receive(&mut self.poller, &mut self.state, &mut self.done)?

@@ -15,6 +15,7 @@ use rustls::{
 
 use super::{
     Session,
+    key_updates::CIPHER_SUITES,
     trust::Trust,
     verifier::{ClientVerifier, ServerVerifier},
 };
@@ -161,8 +162,8 @@ pub(in crate::security) fn checks_host(settings: &Settings) -> bool {
 }
 
 fn provider(settings: &Settings) -> Result<Arc<CryptoProvider>> {
-    let (mut provider, wanted) =
-        (aws_lc_rs::default_provider(), settings.list("ssl.cipher.suites"));
+    let (cipher_suites, wanted) = (CIPHER_SUITES.clone(), settings.list("ssl.cipher.suites"));
+    let mut provider = CryptoProvider { cipher_suites, ..aws_lc_rs::default_provider() };
     provider.cipher_suites.retain(|suite| {
         let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
         wanted.is_empty() || wanted.contains(&name.as_str())

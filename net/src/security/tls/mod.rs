@@ -1,11 +1,9 @@
 //! TLS with rustls: a `Context` holds the current certificates and starts [`Session`]s.
 
+mod chain_builder;
 mod config;
-mod handshake;
 mod https;
-mod keys;
-mod output;
-mod records;
+mod key_updates;
 mod session;
 mod transport;
 mod trust;
@@ -20,11 +18,11 @@ use millrace_engine::config::LAG_USER;
 use rustls::{ClientConfig, ServerConfig, pki_types::UnixTime};
 
 pub use self::session::Session;
+pub(crate) use self::{chain_builder::ChainBuilder, https::Https, transport::Transport};
 pub(super) use self::{
     config::{ClientAuth, Role, checks_host},
     session::server_name,
 };
-pub(crate) use self::{https::Https, output::ChainBuilder, transport::Transport};
 use super::{
     Result, Settings,
     certificate::Certificate,

@@ -1,34 +1,63 @@
-//! One TLS connection without I/O: bytes go in, and bytes come out.
+//! One TLS connection without I/O: bytes go in, and bytes come out. rustls does all of the protocol.
 
-use std::{io::IoSlice, mem, sync::Arc};
+use std::{
+    io::{self, BufRead, IoSlice, Write},
+    sync::Arc,
+};
 
 use millrace_engine::io::buf::Chain;
 use rustls::{
     AlertDescription::{BadCertificate, CertificateExpired, CertificateUnknown, UnknownCA},
-    CertificateError, ClientConfig, Error, InvalidMessage, ServerConfig,
+    CertificateError, ClientConfig, ClientConnection, Connection, Error, InvalidMessage,
+    ServerConfig, ServerConnection,
 };
 use smallvec::SmallVec;
 
 use super::{
-    handshake::Rustls,
-    output::{ChainBuilder, Output},
-    records::{Records, encrypted_bytes},
+    ChainBuilder,
+    key_updates::KeyUpdates,
     trust::{REISSUE, Refusal},
 };
 use crate::security::Result;
 
+const HEADER_BYTES: usize = 5;
+
+/// The most data in a record.
+const CONTENT_BYTES_MAX: usize = 1 << 14;
+
+/// The header, the explicit nonce of TLS 1.2 and the tag.
+const OVERHEAD_BYTES_MAX: usize = HEADER_BYTES + 8 + 16;
+
 /// Either side of a connection. After an error it only has an alert left to flush.
 pub struct Session {
-    state: State,
-    /// Records of an earlier state, which must be sent first.
-    unsent: Vec<u8>,
-    certificate: Option<Vec<u8>>,
+    connection: Box<Connection>,
+    position: RecordPosition,
+    key_updates: KeyUpdates,
+    failure: Option<String>,
+    /// The other side has sent `close_notify`.
+    has_ended: bool,
 }
 
-enum State {
-    Rustls(Box<Rustls>),
-    Records(Box<Records>),
-    Failed(String),
+/// Where the received bytes end within a record.
+#[derive(Default)]
+struct RecordPosition {
+    header: [u8; HEADER_BYTES],
+    received_bytes: usize,
+}
+
+impl RecordPosition {
+    /// Takes the front of `bytes`, up to the end of the current record.
+    fn advance<'a>(&mut self, bytes: &mut &'a [u8]) -> &'a [u8] {
+        let missing_header = self.header.iter_mut().skip(self.received_bytes);
+        missing_header.zip(*bytes).for_each(|(place, byte)| *place = *byte);
+        let [.., high, low] = self.header;
+        // With an incomplete header, this size is still beyond `bytes`.
+        let record_bytes = HEADER_BYTES + usize::from(u16::from_be_bytes([high, low]));
+        let (taken, rest) = bytes.split_at(bytes.len().min(record_bytes - self.received_bytes));
+        self.received_bytes = (self.received_bytes + taken.len()) % record_bytes;
+        *bytes = rest;
+        taken
+    }
 }
 
 impl std::fmt::Debug for Session {
@@ -39,113 +68,120 @@ impl std::fmt::Debug for Session {
 
 impl Session {
     pub(super) fn accept(config: Arc<ServerConfig>) -> Result<Self> {
-        Rustls::accept(Arc::unwrap_or_clone(config)).map(Self::new).map_err(|it| explain(&it))
+        ServerConnection::new(config).map(Self::new).map_err(|error| explain(&error))
     }
 
     pub(super) fn connect(config: Arc<ClientConfig>, host: &str) -> Result<Self> {
-        let rustls = Rustls::connect(Arc::unwrap_or_clone(config), server_name(host)?);
-        rustls.map(Self::new).map_err(|error| explain(&error))
+        let connection = ClientConnection::new(config, server_name(host)?);
+        connection.map(Self::new).map_err(|error| explain(&error))
     }
 
-    fn new(rustls: Rustls) -> Self {
-        Self { state: State::Rustls(Box::new(rustls)), unsent: Vec::new(), certificate: None }
+    fn new(connection: impl Into<Connection>) -> Self {
+        let mut connection = Box::new(connection.into());
+        // Every call hands on all that it has produced, so nothing piles up.
+        connection.set_buffer_limit(None);
+        let (position, key_updates) = Default::default();
+        Self { connection, position, key_updates, failure: None, has_ended: false }
     }
 
     /// Whether the handshake needs more bytes.
     #[must_use]
     pub fn is_handshaking(&self) -> bool {
-        matches!(&self.state, State::Rustls(rustls) if rustls.is_handshaking())
+        self.connection.is_handshaking()
+    }
+
+    /// Whether the other side has ended its stream with `close_notify`.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.has_ended
     }
 
     /// The other side's verified certificate, if it has shown one.
     pub(crate) fn certificate(&self) -> Option<&[u8]> {
-        self.certificate.as_deref()
+        let chain = self.connection.peer_certificates().filter(|_| !self.is_handshaking())?;
+        chain.first().map(AsRef::as_ref)
     }
 
-    /// Takes received bytes, and gives the contents of complete records to `plain`.
+    /// Takes received bytes, and gives the contents of complete records to `plain`. Bytes after a
+    /// `close_notify` are ignored.
     pub fn receive(&mut self, ciphertext: &[u8], mut plain: impl FnMut(&[u8])) -> Result<()> {
-        self.receive_into(ciphertext, &mut plain)
+        self.check()?;
+        self.receive_records(ciphertext, &mut plain).map_err(|error| self.fail(&error))
     }
 
-    /// As [`Session::receive`], straight into buffers.
+    /// As [`Session::receive`], into buffers.
     pub(crate) fn decrypt(&mut self, ciphertext: &[u8], out: &mut ChainBuilder<'_>) -> Result<()> {
-        let held = if let State::Records(records) = &self.state { records.held_bytes() } else { 0 };
-        out.expect_bytes(held + ciphertext.len());
-        self.receive_into(ciphertext, out)
+        out.expect_bytes(self.position.received_bytes + ciphertext.len());
+        self.receive(ciphertext, |bytes| out.append(bytes))
     }
 
-    fn receive_into(&mut self, mut bytes: &[u8], out: &mut dyn Output) -> Result<()> {
-        while !bytes.is_empty() {
-            let was_handshaking = self.is_handshaking();
-            let received = match &mut self.state {
-                State::Rustls(rustls) => rustls.receive(&mut bytes, out),
-                State::Records(records) => records.receive(mem::take(&mut bytes), out),
-                State::Failed(cause) => return Err(cause.clone()),
-            };
-            received.map_err(|error| self.fail(&error))?;
-            if was_handshaking && !self.is_handshaking() {
-                self.end_handshake()?;
+    fn receive_records(
+        &mut self,
+        mut bytes: &[u8],
+        plain: &mut dyn FnMut(&[u8]),
+    ) -> std::result::Result<(), Error> {
+        while !bytes.is_empty() && !self.has_ended {
+            let (mut part, mut has_data) = (self.position.advance(&mut bytes), false);
+            while !part.is_empty() && self.connection.read_tls(&mut part).map_err(general)? > 0 {}
+            self.has_ended = self.connection.process_new_packets()?.peer_has_closed();
+            let mut reader = self.connection.reader();
+            while let Ok(content @ [_, ..]) = reader.fill_buf() {
+                let count = content.len();
+                plain(content);
+                reader.consume(count);
+                has_data = true;
+            }
+            if self.position.received_bytes == 0 && !self.is_handshaking() {
+                self.key_updates.note_received(&mut self.connection, has_data)?;
             }
         }
         Ok(())
     }
 
-    fn end_handshake(&mut self) -> Result<()> {
-        if let State::Rustls(rustls) = &self.state {
-            self.certificate = rustls.certificate();
-        }
-        let failed = State::Failed("TLS: the handshake has failed".into());
-        self.state = match mem::replace(&mut self.state, failed) {
-            State::Rustls(rustls) if rustls.is_tls13() => {
-                let records = rustls.into_records(&mut |bytes: &[u8]| self.unsent.extend(bytes));
-                State::Records(Box::new(records.map_err(|error| explain(&error))?))
-            }
-            state => state,
-        };
-        Ok(())
+    fn check(&self) -> Result<()> {
+        self.failure.clone().map_or(Ok(()), Err)
     }
 
-    /// Ends the session, and returns the message for `error`. rustls remembers its own errors.
+    /// Ends the session, and returns the message for `error`.
     fn fail(&mut self, error: &Error) -> String {
-        let cause = explain(error);
-        if let State::Records(records) = &mut self.state {
-            records.send_alert(error, &mut |bytes: &[u8]| self.unsent.extend(bytes));
-            self.state = State::Failed(cause.clone());
-        }
-        cause
+        self.failure.insert(explain(error)).clone()
     }
 
     /// Encrypts all of `plain` after the handshake, and gives the records to `ciphertext`.
-    pub fn send(&mut self, plain: &[IoSlice<'_>], mut ciphertext: impl FnMut(&[u8])) -> Result<()> {
-        self.send_into(plain, &mut ciphertext)
+    pub fn send(&mut self, plain: &[IoSlice<'_>], ciphertext: impl FnMut(&[u8])) -> Result<()> {
+        self.check()?;
+        let bytes: usize = plain.iter().map(|part| part.len()).sum();
+        match self.connection.writer().write_vectored(plain) {
+            Ok(taken) if taken == bytes => self.flush(ciphertext),
+            // rustls has queued a close_notify.
+            _ => return Err(self.fail(&general("the key is used up, and TLS 1.2 cannot renew it"))),
+        }
+        self.key_updates.note_sent(bytes.div_ceil(CONTENT_BYTES_MAX));
+        Ok(())
     }
 
-    /// As [`Session::send`], straight into buffers.
+    /// As [`Session::send`], into buffers.
     pub(crate) fn encrypt(&mut self, plain: &Chain, mut out: ChainBuilder<'_>) -> Result<Chain> {
         let parts: SmallVec<[_; 8]> = plain.slices().iter().map(|it| IoSlice::new(it)).collect();
-        out.expect_bytes(self.unsent.len() + encrypted_bytes(plain.len()));
-        self.send_into(&parts, &mut out)?;
+        let records = plain.len().div_ceil(CONTENT_BYTES_MAX);
+        out.expect_bytes(plain.len() + records * OVERHEAD_BYTES_MAX);
+        self.send(&parts, |bytes| out.append(bytes))?;
         Ok(out.finish())
-    }
-
-    fn send_into(&mut self, plain: &[IoSlice<'_>], out: &mut dyn Output) -> Result<()> {
-        self.flush(|bytes| out.append(bytes));
-        let sent = match &mut self.state {
-            State::Rustls(rustls) => rustls.send(plain, out),
-            State::Records(records) => records.send(plain, out),
-            State::Failed(cause) => return Err(cause.clone()),
-        };
-        sent.map_err(|error| self.fail(&error))
     }
 
     /// Gives pending handshake messages and alerts to `ciphertext`.
     pub fn flush(&mut self, mut ciphertext: impl FnMut(&[u8])) {
-        if !self.unsent.is_empty() {
-            ciphertext(&mem::take(&mut self.unsent));
+        let mut sink = Sink(&mut ciphertext);
+        while self.connection.wants_write() && self.connection.write_tls(&mut sink).is_ok() {}
+    }
+
+    /// Ends the session, and returns its last bytes: `close_notify`, or the alert that rustls has
+    /// for its error. A further call returns none.
+    pub(crate) fn close(&mut self) -> Vec<u8> {
+        if !self.is_handshaking() && self.failure.is_none() {
+            self.connection.send_close_notify();
         }
-        if let State::Rustls(rustls) = &mut self.state {
-            rustls.flush(&mut ciphertext);
-        }
+        self.failure.get_or_insert_with(|| "TLS: the connection is closed".into());
+        self.take_pending()
     }
 
     /// As [`Session::receive`], into a vector.
@@ -160,6 +196,23 @@ impl Session {
         self.flush(|bytes| ciphertext.extend_from_slice(bytes));
         ciphertext
     }
+}
+
+struct Sink<'a>(&'a mut dyn FnMut(&[u8]));
+
+impl Write for Sink<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn general(cause: impl ToString) -> Error {
+    Error::General(cause.to_string())
 }
 
 pub(in crate::security) fn server_name(

@@ -1,6 +1,9 @@
 //! An established TLS session on a shard's sockets and buffers.
 
-use std::{cell::RefCell, io};
+use std::{
+    cell::{Cell, RefCell},
+    io,
+};
 
 use millrace_engine::io::{
     buf::{Chain, Pool},
@@ -17,12 +20,14 @@ use crate::{
 pub(crate) struct Transport {
     session: RefCell<Session>,
     pool: Pool,
+    /// Whether the socket has not taken all records that were encrypted.
+    has_unsent: Cell<bool>,
 }
 
 impl Transport {
     pub(crate) fn new(session: Session, pool: Pool) -> Self {
         assert!(!session.is_handshaking(), "a handshake is not for a shard's thread");
-        Self { session: session.into(), pool }
+        Self { session: session.into(), pool, has_unsent: Cell::new(false) }
     }
 
     /// The contents of the records that `ciphertext` completes.
@@ -35,11 +40,26 @@ impl Transport {
     /// Encrypts piece by piece, so that a slow reader holds little ciphertext.
     pub(crate) async fn send(&self, stream: &Stream, plain: &Chain) -> io::Result<()> {
         for start in (0..plain.len()).step_by(TLS_SEND_BYTES) {
-            let ciphertext =
-                self.encrypt(&plain.sub(start..plain.len().min(start + TLS_SEND_BYTES)));
-            stream.send(&ciphertext.map_err(io::Error::other)?).await?;
+            let piece = plain.sub(start..plain.len().min(start + TLS_SEND_BYTES));
+            let ciphertext = self.encrypt(&piece).map_err(io::Error::other)?;
+            self.has_unsent.set(true);
+            stream.send(&ciphertext).await?;
+            self.has_unsent.set(false);
         }
         Ok(())
+    }
+
+    /// Whether the other side has ended its stream with `close_notify`.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.session.borrow().has_ended()
+    }
+
+    /// Sends `close_notify`, or the alert for an error. It does not wait for a stalled reader.
+    pub(crate) fn close(&self, stream: &Stream) {
+        let alert = self.session.borrow_mut().close();
+        if !alert.is_empty() && !self.has_unsent.get() {
+            stream.send_last(&alert);
+        }
     }
 
     fn encrypt(&self, plain: &Chain) -> Result<Chain> {

@@ -1,6 +1,7 @@
 //! TLS and SASL on the client, peer and metrics listeners.
 
 mod certificates;
+mod closing;
 mod flood;
 mod http;
 

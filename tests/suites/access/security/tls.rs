@@ -27,8 +27,9 @@ fn large_records_cross_both_versions_and_a_changed_record_ends_the_connection() 
         let response = client.call(ApiId::Fetch, 4, &fetch.bytes).expect("records");
         assert!(response[..response.len() - 1].ends_with(&value));
         client.socket.write_all(&[&[23, 3, 3, 0, 40], &[7; 40][..]].concat()).expect("open");
-        assert_fails(client.frame(), CLOSED);
+        assert_fails(client.frame(), "BadRecordMac");
     }
+    wait_for_log(rig.node(), "closed a connection from 127.0.0.1: TLS: cannot decrypt");
     assert_fails(Client::plain(rig.secure).metadata(), CLOSED);
     wait_for_log(rig.node(), "does not speak TLS");
 }

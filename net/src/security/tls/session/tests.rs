@@ -1,9 +1,9 @@
-//! A session talks to plain rustls, which checks its records and its key updates.
+//! A session talks to a connection of rustls.
 
-use std::io::{Read, Write};
+use std::io::Read;
 
 use aws_lc_rs::signature::Ed25519KeyPair;
-use millrace_engine::io::buf::{Pool, Slice, copied_bytes};
+use millrace_engine::io::buf::{Pool, Slice};
 use rustls::{
     ClientConnection, Connection, DigitallySignedStruct, ServerConnection, SignatureScheme,
     SupportedCipherSuite,
@@ -16,7 +16,7 @@ use rustls::{
     sign::{CertifiedKey, SingleCertAndKey},
 };
 
-use super::*;
+use super::{super::key_updates::CIPHER_SUITES, *};
 
 type Verdict<T> = std::result::Result<T, Error>;
 
@@ -67,6 +67,8 @@ struct Pair {
 impl Pair {
     /// The server sends session tickets, as Kafka does.
     fn new(suite: SupportedCipherSuite, is_server: bool) -> Self {
+        let suite =
+            *CIPHER_SUITES.iter().find(|it| it.suite() == suite.suite()).expect("a default");
         let provider =
             Arc::new(CryptoProvider { cipher_suites: vec![suite], ..default_provider() });
         let key = Ed25519KeyPair::from_seed_unchecked(&[1; 32]).expect("a key");
@@ -122,12 +124,17 @@ impl Pair {
         self.ours.encrypt(plain, out).expect("encrypts").to_vec()
     }
 
-    fn receive(&mut self, piece_bytes: usize) -> Vec<u8> {
-        let (mut wire, mut plain) = (Vec::new(), Vec::new());
+    fn their_bytes(&mut self) -> Vec<u8> {
+        let mut wire = Vec::new();
         while self.theirs.wants_write() {
             self.theirs.write_tls(&mut wire).expect("a vector");
         }
-        for piece in wire.chunks(piece_bytes) {
+        wire
+    }
+
+    fn receive(&mut self, piece_bytes: usize) -> Vec<u8> {
+        let mut plain = Vec::new();
+        for piece in self.their_bytes().chunks(piece_bytes) {
             let mut out = ChainBuilder::new(&self.pool, 64 << 10);
             self.ours.decrypt(piece, &mut out).expect("valid");
             plain.extend(out.finish().to_vec());
@@ -154,24 +161,57 @@ fn data_and_key_updates_pass_both_ways_in_pieces_of_any_size() {
                 pair.theirs.writer().write_all(text).expect("queued");
                 assert!(pair.receive(piece_bytes) == text, "{suite:?}");
                 let wire = pair.encrypt(&chain);
-                assert!(wire.len() > encrypted_bytes(bytes), "the update is answered");
+                let unanswered = bytes + bytes.div_ceil(CONTENT_BYTES_MAX) * (HEADER_BYTES + 17);
+                assert!(wire.len() > unanswered, "the update is answered");
                 assert!(pair.deliver(&wire).expect("valid") == text, "{suite:?}");
             }
         }
     }
 }
 
+/// Java sends a key update for each record that it reads until it has the answer.
 #[test]
-fn whole_records_are_not_copied_into_buffers() {
+fn a_peer_may_update_its_key_once_for_each_record_that_it_was_sent() {
+    for (is_server, piece_bytes) in [(true, 1), (true, 100), (false, usize::MAX)] {
+        let mut pair = Pair::new(TLS13_AES_256_GCM_SHA384, is_server);
+        pair.handshake(usize::MAX);
+        let wire = pair.encrypt(&Slice::copy_of(&vec![7; 200 << 14]).into());
+        pair.deliver(&wire).expect("valid");
+        for round in [96, 97] {
+            (0..round).for_each(|_| pair.theirs.refresh_traffic_keys().expect("TLS 1.3"));
+            for text in [b"first", b"other"] {
+                pair.theirs.writer().write_all(text).expect("queued");
+                assert_eq!(pair.receive(piece_bytes), text);
+            }
+        }
+        (0..50).for_each(|_| pair.theirs.refresh_traffic_keys().expect("TLS 1.3"));
+        let wire = pair.their_bytes();
+        assert!(pair.ours.receive_all(&wire).expect_err("too many").contains("KeyUpdate"));
+    }
+}
+
+#[test]
+fn a_peer_cannot_send_the_empty_record_that_resets_the_count() {
     let mut pair = Pair::new(TLS13_AES_256_GCM_SHA384, true);
     pair.handshake(usize::MAX);
-    let text = Slice::copy_of(&vec![7; 200_000]);
-    let before = copied_bytes();
-    let wire = pair.encrypt(&text.clone().into());
-    assert!(pair.deliver(&wire).expect("valid") == *text);
-    pair.theirs.writer().write_all(&text[..60_000]).expect("queued");
-    assert!(pair.receive(usize::MAX) == text[..60_000]);
-    assert_eq!(copied_bytes(), before);
+    assert!(pair.ours.receive_all(&[23, 3, 3, 0, 0]).expect_err("no tag").contains("decrypt"));
+}
+
+#[test]
+fn close_notify_ends_a_stream_after_its_data_and_is_answered() {
+    for suite in [TLS13_AES_128_GCM_SHA256, TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256] {
+        let mut pair = Pair::new(suite, true);
+        pair.handshake(usize::MAX);
+        pair.theirs.writer().write_all(b"last").expect("queued");
+        pair.theirs.send_close_notify();
+        let wire = [pair.their_bytes(), b"ignored".to_vec()].concat();
+        assert_eq!(pair.ours.receive_all(&wire), Ok(b"last".to_vec()));
+        assert!(pair.ours.has_ended());
+        let wire = [pair.encrypt(&Slice::copy_of(b"response").into()), pair.ours.close()].concat();
+        assert_eq!(pair.deliver(&wire), Ok(b"response".to_vec()));
+        assert!(pair.theirs.process_new_packets().expect("valid").peer_has_closed());
+        assert!(pair.ours.close().is_empty());
+    }
 }
 
 #[test]
