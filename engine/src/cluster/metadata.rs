@@ -112,7 +112,8 @@ impl Metadata {
         self.state.replace(after);
         if self.is_current.get() {
             let mut ignored_settings = self.ignored_settings.borrow_mut();
-            records.iter().for_each(|record| ignored_settings.warn(record));
+            let state = self.state.borrow();
+            records.iter().for_each(|it| ignored_settings.warn(it, state.image().config()));
         }
     }
 

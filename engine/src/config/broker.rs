@@ -374,10 +374,13 @@ impl BrokerConfig {
         self.given.warnings.iter().cloned().chain(self.batches_beyond_buffers()).collect()
     }
 
-    /// `listener.name.NAME.max.connections` of `listener` with its origin, if that was given at
-    /// startup. It applies in addition to `max.connections`.
+    /// `listener.name.NAME.max.connections` of `listener` with its origin, if that is set. It
+    /// applies in addition to `max.connections`.
     #[must_use]
     pub fn listener_max_connections(&self, listener: &Listener) -> Option<(usize, &Origin)> {
+        if let Some(changed) = dynamic_layer::connection_limit(self.dynamic(), &listener.name) {
+            return Some(changed);
+        }
         let given = self.given.connection_limits.get(&listener.name)?;
         let Value::Integer(limit) = given.value else { return None };
         Some((usize::try_from(limit).ok()?, &given.origin))

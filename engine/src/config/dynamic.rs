@@ -10,6 +10,7 @@ use super::{
     group::group_definition,
     lookup::{of_listener, ruling_definition},
     source::Origin,
+    startup::limited_listener,
     topic_definition,
     topic_table::TOPIC_DEFINITIONS,
 };
@@ -245,15 +246,22 @@ impl BrokerConfig {
         let DynamicSettings { all, own } = self.dynamic();
         let all = all.keys().map(|name| (name, Origin::AllBrokers));
         let changed = all.chain(own.keys().map(|name| (name, Origin::ThisBroker)));
-        let ignored = changed.filter(|(name, _)| !is_honoured(name));
+        let ignored =
+            changed.filter(|(name, _)| !is_honoured(name) || self.lacks_listener_of(name));
         ignored
             .map(|(name, origin)| format!("{origin}: {name} has no effect in Millrace"))
             .collect()
+    }
+
+    /// Whether `name` limits the connections of a listener that this broker does not have.
+    pub(crate) fn lacks_listener_of(&self, name: &str) -> bool {
+        limited_listener(name).is_some_and(|name| self.listeners.iter().all(|it| it.name != name))
     }
 }
 
 /// Whether a dynamic value of this broker setting has an effect.
 fn is_honoured(name: &str) -> bool {
+    let name = limited_listener(name).map_or(name, |_| "max.connections");
     broker_definition(name).is_some_and(|known| known.usage == Usage::Honoured)
         && super::security::definition(name).is_none()
         && name != "config.providers"
@@ -270,12 +278,18 @@ pub fn ignored_change(scope: Scope, name: &str) -> Option<String> {
     };
     let detail = match definition.map(|it| it.usage) {
         Some(Usage::Honoured) if scope != Scope::Broker => return None,
+        Some(Usage::Honoured) if has_needless_prefix(name) => " with the prefix of a listener",
         Some(Usage::Honoured) => " if it is set at run time",
         Some(_) => "",
         None => "; check its spelling",
     };
     let name = escape_controls(name);
     Some(format!("the {resource} setting {name} is stored but has no effect in Millrace{detail}"))
+}
+
+/// Whether `name` is for one listener, although only the setting for all of them has an effect.
+fn has_needless_prefix(name: &str) -> bool {
+    of_listener(name).is_some() && super::security::definition(name).is_none()
 }
 
 /// Whether the metadata log takes them: names that nobody knows come without bound otherwise.

@@ -157,7 +157,7 @@ impl Startup {
 }
 
 /// The listener, in upper case, if `name` is `listener.name.NAME.max.connections`.
-fn limited_listener(name: &str) -> Option<String> {
+pub(super) fn limited_listener(name: &str) -> Option<String> {
     let listener = name.strip_prefix("listener.name.")?.strip_suffix(".max.connections")?;
     Some(listener.to_ascii_uppercase())
 }

@@ -398,7 +398,8 @@ impl<L: MetadataLog> Writer<L> {
             assert_eq!(new, old + records.len() as u64, "each record counts once");
             self.state = after;
             self.is_short = false;
-            records.iter().for_each(|record| self.ignored_settings.warn(record));
+            let config = self.state.image().config();
+            records.iter().for_each(|record| self.ignored_settings.warn(record, config));
             (self.publish)(Arc::new(self.state.image().clone()));
         }
         for (submission, answer) in answers {

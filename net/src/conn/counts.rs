@@ -12,8 +12,8 @@ use millrace_engine::config::BrokerConfig;
 #[derive(Clone)]
 pub(crate) struct ConnectionCounts {
     all: Arc<AtomicUsize>,
-    /// The count and the limit of each listener, in the order of `listeners`.
-    listeners: Vec<(Arc<AtomicUsize>, usize)>,
+    /// The count of each listener, in the order of `listeners`.
+    listeners: Vec<Arc<AtomicUsize>>,
 }
 
 /// A connection's place within a limit. Dropping it frees the place.
@@ -21,10 +21,7 @@ pub(crate) struct Place(Option<Arc<AtomicUsize>>);
 
 impl ConnectionCounts {
     pub(crate) fn new(config: &BrokerConfig) -> Self {
-        let listeners = config.listeners.iter().map(|listener| {
-            let limit = config.listener_max_connections(listener);
-            (Arc::default(), limit.map_or(usize::MAX, |(limit, _)| limit))
-        });
+        let listeners = config.listeners.iter().map(|_| Arc::default());
         Self { all: Arc::default(), listeners: listeners.collect() }
     }
 
@@ -34,9 +31,11 @@ impl ConnectionCounts {
     }
 
     /// A place for a new connection, or `None` if the listener with this index is full.
-    pub(super) fn take_of_listener(&self, listener: usize) -> Option<Place> {
-        match self.listeners.get(listener) {
-            Some((count, limit)) => Place::take(count, *limit),
+    /// `config` has the current dynamic settings.
+    pub(super) fn take_of_listener(&self, config: &BrokerConfig, index: usize) -> Option<Place> {
+        let limit = config.listeners.get(index).and_then(|it| config.listener_max_connections(it));
+        match self.listeners.get(index) {
+            Some(count) => Place::take(count, limit.map_or(usize::MAX, |(limit, _)| limit)),
             None => Some(Place(None)),
         }
     }

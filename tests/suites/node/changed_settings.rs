@@ -6,6 +6,7 @@ use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
     cluster::eventually,
     command::{done, done_saying},
+    wire::Connection,
 };
 
 use crate::access::security_tools::words;
@@ -47,7 +48,7 @@ fn the_command_and_the_log_name_a_change_without_effect() {
     for (entity, name, value) in [
         ("--broker 1", "num.io.threads", "9"),
         ("--broker 1", "ssl.client.auth", "required"),
-        ("--broker 1", "listener.name.plaintext.max.connections", "9"),
+        ("--broker 1", "listener.name.plaintext.max.connections.per.ip", "9"),
         ("--broker-defaults", "config.providers", "file"),
         ("--broker-defaults", "log.retention.msec", "9"),
         ("--topic t", "preallocate", "true"),
@@ -59,4 +60,31 @@ fn the_command_and_the_log_name_a_change_without_effect() {
         assert!(said.contains(&warning), "{line}: {said}");
         eventually(&warning, || broker.log().contains(&warning).then_some(()));
     }
+}
+
+#[test]
+fn the_connection_limit_of_a_listener_changes_at_run_time() {
+    const LIMIT: &str = "listener.name.plaintext.max.connections";
+    let broker = Broker::start(Options::default().with_shards(1).with(LIMIT, "4"));
+    let connect = || {
+        let mut connection = Connection::open(broker.address()).ok()?;
+        connection.api_versions().ok().map(|_| connection)
+    };
+    // The broker may not have seen the end of an earlier connection yet.
+    let fill = |count| Vec::from_iter((0..count).map(|_| eventually("a free place", connect)));
+    for (change, limit) in [
+        (format!("--broker-defaults --add-config {LIMIT}=7"), 7),
+        (format!("--broker 1 --add-config {LIMIT}=5"), 5),
+        (format!("--broker 1 --delete-config {LIMIT}"), 7),
+        (format!("--broker-defaults --delete-config {LIMIT}"), 4),
+    ] {
+        let (_, said) = done_saying(&broker, &words(&format!("configs alter {change}")), "");
+        assert!(!said.contains("no effect"), "{said}");
+        let _open = fill(limit);
+        assert!(connect().is_none(), "{change}");
+    }
+    let typo = "listener.name.plaintxt.max.connections";
+    done_saying(&broker, &words(&format!("configs alter --broker 1 --add-config {typo}=9")), "");
+    let warning = format!("{typo} has no effect, because this broker has no such listener");
+    eventually(&warning, || broker.log().contains(&warning).then_some(()));
 }

@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    config::{Scope, ignored_change},
+    config::{BrokerConfig, Scope, ignored_change},
     limits::BROKER_CHANGES_MAX,
     meta::records::record::MetaRecord,
+    text::escape_controls,
 };
 
 /// The ignored settings that this process has reported.
@@ -17,7 +18,7 @@ pub(crate) struct IgnoredSettings {
 
 impl IgnoredSettings {
     /// Logs a warning for each ignored setting in `record` that has not been reported yet.
-    pub(crate) fn warn(&mut self, record: &MetaRecord) {
+    pub(crate) fn warn(&mut self, record: &MetaRecord, config: &BrokerConfig) {
         let (scope, overrides) = match record {
             MetaRecord::TopicCreated { overrides, .. }
             | MetaRecord::ConfigChanged { overrides, .. } => (Scope::Topic, overrides),
@@ -25,7 +26,17 @@ impl IgnoredSettings {
             MetaRecord::GroupConfigChanged { overrides, .. } => (Scope::Group, overrides),
             _ => return,
         };
-        for warning in overrides.keys().filter_map(|name| ignored_change(scope, name)) {
+        // The settings of another broker may be for a listener that only it has.
+        let dynamic = config.dynamic();
+        let is_own = |name: &str| dynamic.own.contains_key(name) || dynamic.all.contains_key(name);
+        let warning = |name: &String| match is_own(name) && config.lacks_listener_of(name) {
+            true => Some(format!(
+                "{} has no effect, because this broker has no such listener for clients",
+                escape_controls(name)
+            )),
+            false => ignored_change(scope, name),
+        };
+        for warning in overrides.keys().filter_map(warning) {
             // Clients can invent any number of names.
             if self.reported.len() < BROKER_CHANGES_MAX && self.reported.insert(warning.clone()) {
                 crate::notice!("millrace: {warning}");
@@ -48,7 +59,8 @@ mod tests {
             MetaRecord::BrokerConfigChanged { node: None, overrides: set("num.io.threads") },
         ];
         let mut ignored_settings = IgnoredSettings::default();
-        records.iter().chain(&records).for_each(|record| ignored_settings.warn(record));
+        let config = BrokerConfig::default();
+        records.iter().chain(&records).for_each(|record| ignored_settings.warn(record, &config));
         let [topic, broker] = &TOLD.take()[..] else { panic!("not two lines") };
         assert!(topic.contains("preallocate") && broker.contains("num.io.threads"));
     }

@@ -65,7 +65,8 @@ const TABLE: &[(Effect, &str)] = &[
         Reaches(broker_settings),
         "log.cleaner.backoff.ms=7 log.cleaner.dedupe.buffer.size=7000000
          log.cleaner.io.buffer.load.factor=0.7 max.connection.creation.rate=7 max.connections=7
-         max.connections.per.ip=7 max.connections.per.ip.overrides=a:7",
+         max.connections.per.ip=7 max.connections.per.ip.overrides=a:7
+         listener.name.plaintext.max.connections=7",
     ),
     (
         Reaches(|shard, _| format!("{:?}", shard.image().share_settings("g"))),
@@ -159,9 +160,9 @@ fn broker_settings(shard: &Shard<FakeEnv>, _: &str) -> String {
     let image = shard.image();
     let config = image.config();
     format!(
-        "{:?} {} {:?}",
+        "{:?} {:?} {:?}",
         cleaner_rules(config),
-        config.max_connections,
+        (config.max_connections, config.listener_max_connections(&config.listeners[0])),
         config.connection_limits()
     )
 }
@@ -221,7 +222,7 @@ fn assert_follows_rate(name: &str, start: fn(&Running) -> Box<dyn Fn() -> bool>)
 }
 
 /// The row of a setting, or of the topic or group setting whose default it is.
-fn row_of(name: &'static str) -> Option<(Effect, &'static str, &'static str)> {
+fn row_of(name: &str) -> Option<(Effect, &'static str, &'static str)> {
     let mut own = TOPIC_DEFINITIONS.iter().chain(GROUP_DEFINITIONS);
     let name =
         own.find(|it| it.synonyms.iter().any(|it| it.name == name)).map_or(name, |it| it.name);
@@ -234,9 +235,13 @@ fn row_of(name: &'static str) -> Option<(Effect, &'static str, &'static str)> {
 #[test]
 fn every_change_at_run_time_takes_effect_or_gets_a_warning() {
     let of_broker = BROKER_DEFINITIONS.iter().chain(ACCEPTED_DEFINITIONS);
-    let of_broker = of_broker.filter(|it| update_of(it.name) != Update::ReadOnly);
+    // Every name is accepted with the prefix of a listener.
+    let prefixed = of_broker.clone().map(|it| format!("listener.name.plaintext.{}", it.name));
+    let prefixed: Vec<_> = prefixed.collect();
+    let of_broker = of_broker.map(|it| it.name).filter(|it| update_of(it) != Update::ReadOnly);
     let all = of_broker
-        .map(|it| (Scope::Broker, it.name))
+        .chain(prefixed.iter().map(String::as_str))
+        .map(|name| (Scope::Broker, name))
         .chain(TOPIC_DEFINITIONS.iter().map(|it| (Scope::Topic, it.name)))
         .chain(GROUP_DEFINITIONS.iter().map(|it| (Scope::Group, it.name)));
     let (mut running, mut wrong) = (Running::start(), Vec::new());
