@@ -77,6 +77,12 @@ check_roles() {
   start -v roles:/var/lib/millrace -e ZOOKEEPER_CONNECT=zookeeper:2181 -e BROKER_ID=7
 }
 
+check_preparing_scripts() {
+  local scripts=/opt/bitnami/scripts
+  start --entrypoint "[\"bash\", \"-ec\", \". $scripts/kafka-env.sh; $scripts/kafka/setup.sh; exec $scripts/kafka/run.sh\"]"
+  start --entrypoint '["bash", "-ec", "cd /etc/confluent/docker; ./configure; ./ensure; exec ./launch"]'
+}
+
 check_users() {
   local path dir name
   for path in /var/lib/kafka/data /bitnami/kafka/data /kafka/data; do

@@ -48,6 +48,11 @@ RUN useradd --uid 1000 --user-group --create-home millrace \
 RUN for script in /entrypoint.sh /run.sh /docker-entrypoint.sh /usr/bin/start-kafka.sh; do \
       printf '#!/bin/bash\nexec millrace-entrypoint "$@"\n' > $script && chmod 755 $script || exit; \
     done
+# Other images prepare their files in these steps. The entry point does all of that when it starts the broker.
+RUN for script in /opt/bitnami/scripts/kafka/setup.sh /opt/bitnami/scripts/kafka-env.sh /etc/confluent/docker/configure \
+      /etc/confluent/docker/ensure /etc/kafka/docker/configure; do \
+      printf '#!/bin/bash\n' > $script && chmod 755 $script || exit; \
+    done
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/kafka/bin \
     MILLRACE_METRICS_LISTENER=127.0.0.1:9404
 WORKDIR /home/millrace

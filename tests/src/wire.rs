@@ -206,8 +206,19 @@ impl Connection {
 
     /// The offset that ListOffsets (version 1) returns for `timestamp`.
     pub fn offset_at(&mut self, topic: &str, partition: i32, timestamp: i64) -> io::Result<i64> {
+        self.offset_for(-1, topic, partition, timestamp)
+    }
+
+    /// The same, for a client with this replica ID.
+    pub fn offset_for(
+        &mut self,
+        replica_id: i32,
+        topic: &str,
+        partition: i32,
+        timestamp: i64,
+    ) -> io::Result<i64> {
         let mut body = Writer::default();
-        body.i32(-1).i32(1).string(topic).i32(1).i32(partition).i64(timestamp);
+        body.i32(replica_id).i32(1).string(topic).i32(1).i32(partition).i64(timestamp);
         let answer = self.call(ApiKey::ListOffsets, 1, &body.bytes)?;
         let mut answer = Reader::new(&answer);
         let (_topics, _name) = (answer.i32()?, answer.string()?);

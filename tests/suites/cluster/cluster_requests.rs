@@ -5,6 +5,7 @@ use std::{
     net::SocketAddr,
 };
 
+use millrace_engine::types::TopicId;
 use millrace_net::{
     client::admin::{AlterOp, Resource},
     wire::{
@@ -146,6 +147,32 @@ fn a_tool_can_compare_replicas_and_a_consumer_without_a_rack_is_sent_to_the_lead
             (fetch(follower, version, -2) == expected).then_some(())
         });
         assert_eq!(fetch(follower, version, -1).0, ErrorCode::NotLeaderOrFollower);
+    }
+    let mut follower =
+        Connection::open(cluster.node(leader % 3 + 1).address()).expect("it listens");
+    let offsets = [-2, -1, 0].map(|timestamp| follower.offset_for(-2, "t", 0, timestamp).ok());
+    assert_eq!(offsets, [Some(0), Some(2), Some(0)]);
+    assert!(follower.end_offset("t", 0).is_err_and(|it| it.to_string() == "error 6"));
+}
+
+#[test]
+fn an_old_fetch_reads_a_zstd_topic() {
+    let broker = Broker::start(Options::default().with_shards(1));
+    tool(broker.address(), "topics create t --config compression.type=zstd");
+    let mut connection = Connection::open(broker.address()).expect("it listens");
+    assert_eq!(connection.produce("t", 0, b"a").ok(), Some(0));
+    let (topics, partitions) = (
+        [Topic { name: "t".into(), partitions: 1, topic_id: TopicId::NONE }],
+        [FetchPartition::new(0, 0, 1 << 20)],
+    );
+    for version in [4, 9] {
+        let topics = Grouped::Values { topics: &topics, partitions: &partitions };
+        let request = FetchRequest { topics, ..FetchRequest::default() };
+        let (error, records) = ask(broker.address(), version, &request, |response| {
+            let Some(Item::Partition(it)) = response.topics.iter().nth(1) else { panic!("none") };
+            (it.error_code, it.records.len())
+        });
+        assert!(error == ErrorCode::None && records > 0, "{error:?}");
     }
 }
 

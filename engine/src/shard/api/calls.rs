@@ -41,8 +41,7 @@ impl<E: Env> Shard<E> {
         call: Call,
         argument: i64,
     ) -> Result<CallResponse, Failure> {
-        let request = PartitionCall { partition, call, argument };
-        self.ask(self.owner(partition), request).await.unwrap_or(Err(Failure::NotOwner))
+        Replica::Leader.call(self, partition, call, argument).await
     }
 
     /// Asks the owner of `partition` for an offset of tiered storage.
@@ -51,19 +50,53 @@ impl<E: Env> Shard<E> {
         partition: TopicPartition,
         wanted: TierOffset,
     ) -> Result<CallResponse, Failure> {
-        let request = TierCall(partition, wanted);
-        self.ask(self.owner(partition), request).await.unwrap_or(Err(Failure::NotOwner))
+        Replica::Leader.tier_offset(self, partition, wanted).await
     }
 }
 
-struct TierCall(TopicPartition, TierOffset);
+/// The replicas that may answer an offset lookup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Replica {
+    /// Only the leader, which counts the committed records.
+    Leader,
+    /// Also a follower. Each counts all records of its log, as Kafka does for replica ID -2.
+    Any,
+}
+
+impl Replica {
+    /// As [`Shard::call`]. Only the leader serves the calls that are no offset lookups.
+    pub async fn call<E: Env>(
+        self,
+        shard: &Shard<E>,
+        partition: TopicPartition,
+        call: Call,
+        argument: i64,
+    ) -> Result<CallResponse, Failure> {
+        let request = PartitionCall { partition, call, argument, replica: self };
+        shard.ask(shard.owner(partition), request).await.unwrap_or(Err(Failure::NotOwner))
+    }
+
+    /// As [`Shard::tier_offset`].
+    pub async fn tier_offset<E: Env>(
+        self,
+        shard: &Shard<E>,
+        partition: TopicPartition,
+        wanted: TierOffset,
+    ) -> Result<CallResponse, Failure> {
+        let request = TierCall(partition, wanted, self);
+        shard.ask(shard.owner(partition), request).await.unwrap_or(Err(Failure::NotOwner))
+    }
+}
+
+struct TierCall(TopicPartition, TierOffset, Replica);
 
 impl<E: Env> Request<E> for TierCall {
     type Response = Result<CallResponse, Failure>;
 
     async fn serve(self, shard: Shard<E>) -> Self::Response {
         let found = shard.find(self.0).ok_or_else(|| shard.absence(self.0))?;
-        if !found.leads() {
+        if self.2 == Replica::Leader && !found.leads() {
             return Err(Failure::NotOwner);
         }
         let position = found.tier().search().tier_offset(self.1).await?;
@@ -75,13 +108,14 @@ struct PartitionCall {
     partition: TopicPartition,
     call: Call,
     argument: i64,
+    replica: Replica,
 }
 
 impl<E: Env> Request<E> for PartitionCall {
     type Response = Result<CallResponse, Failure>;
 
     async fn serve(self, shard: Shard<E>) -> Self::Response {
-        let Self { partition, call, argument } = self;
+        let Self { partition, call, argument, replica } = self;
         assert_eq!(shard.owner(partition), shard.id(), "a request comes to the partition's shard");
         if call == Call::MoveTo {
             let to = usize::try_from(argument).map_err(|_| Failure::Invalid)?;
@@ -89,17 +123,29 @@ impl<E: Env> Request<E> for PartitionCall {
         }
         let found = shard.find(partition).ok_or_else(|| shard.absence(partition))?;
         refresh_role(&shard, &found);
-        found.serve_call(call, argument).await
+        found.serve_call(call, argument, replica).await
     }
 }
 
 impl<E: Env> Partition<E> {
-    async fn serve_call(&self, call: Call, argument: i64) -> Result<CallResponse, Failure> {
+    async fn serve_call(
+        &self,
+        call: Call,
+        argument: i64,
+        replica: Replica,
+    ) -> Result<CallResponse, Failure> {
         let offsets = self.log().offsets();
-        let is_isolated = matches!(call, Call::StableAtTimestamp | Call::StableMaxTimestamp);
-        let end = if is_isolated { offsets.last_stable_offset() } else { offsets.high_watermark() };
+        let reads_whole_log =
+            replica == Replica::Any && !matches!(call, Call::DeleteRecords | Call::EpochEnd);
+        let end = match call {
+            _ if reads_whole_log => offsets.log_end(),
+            Call::LatestStable | Call::StableAtTimestamp | Call::StableMaxTimestamp => {
+                offsets.last_stable_offset()
+            }
+            _ => offsets.high_watermark(),
+        };
         match call {
-            _ if !self.leads() => Err(Failure::NotOwner),
+            _ if !reads_whole_log && !self.leads() => Err(Failure::NotOwner),
             // KIP-207: an offset must not go back after an election.
             Call::Latest
             | Call::LatestStable
@@ -107,7 +153,7 @@ impl<E: Env> Partition<E> {
             | Call::MaxTimestamp
             | Call::StableAtTimestamp
             | Call::StableMaxTimestamp
-                if !self.knows_high_watermark() =>
+                if !reads_whole_log && !self.knows_high_watermark() =>
             {
                 Err(Failure::Busy)
             }
@@ -117,8 +163,7 @@ impl<E: Env> Partition<E> {
                 .earliest()
                 .await
                 .map(|(start, epoch)| self.position(start, epoch)),
-            Call::Latest => Ok(self.position(offsets.high_watermark(), None)),
-            Call::LatestStable => Ok(self.position(offsets.last_stable_offset(), None)),
+            Call::Latest | Call::LatestStable => Ok(self.position(end, None)),
             Call::AtTimestamp | Call::StableAtTimestamp => {
                 Ok(self.found(self.tier().search().offset_for_timestamp(argument, end).await?, end))
             }

@@ -6,7 +6,7 @@ use millrace_engine::{
     io::{Clock, Spawn, race},
     shard::{
         TierOffset,
-        calls::{Call, CallResponse},
+        calls::{Call, CallResponse, Replica},
         failure::Failure,
         join::Join,
     },
@@ -15,7 +15,7 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{
-        Broker, Peer,
+        Broker, DEBUGGING_CONSUMER, Peer,
         duplicates::repeated,
         errors::{code_of_failure, epoch_error},
         fan_out::by_topic,
@@ -46,6 +46,13 @@ enum Wanted {
     Unsupported,
 }
 
+/// What all lookups of a request share.
+#[derive(Clone, Copy)]
+struct Terms {
+    replica: Replica,
+    began_ns: u64,
+}
+
 fn wanted(version: i16, timestamp: i64, read_committed: bool) -> Wanted {
     let since = |first: i16, wanted| if version >= first { wanted } else { Wanted::Unsupported };
     match timestamp {
@@ -73,13 +80,17 @@ pub(in crate::handler) async fn list_offsets(
         topic.partitions.iter().map(|partition| (&*topic.name, partition.partition_index))
     }));
     let read_committed = request.isolation_level == 1;
-    let began_ns = broker.shard.env().monotonic_ns();
+    let replica = match request.replica_id {
+        DEBUGGING_CONSUMER => Replica::Any,
+        _ => Replica::Leader,
+    };
+    let terms = Terms { replica, began_ns: broker.shard.env().monotonic_ns() };
     let ask = async |(topic, partition): (&str, &ListOffsetsPartition)| {
         if twice.contains(&(topic, partition.partition_index)) {
             return answer(partition, ErrorCode::InvalidRequest);
         }
         let wanted = wanted(version, partition.timestamp, read_committed);
-        let mut found = find(broker, version, topic, partition, wanted, began_ns).await;
+        let mut found = find(broker, version, topic, partition, wanted, terms).await;
         if version < LEADER_EPOCH_SINCE {
             found.leader_epoch = -1;
         }
@@ -99,7 +110,7 @@ async fn find(
     topic: &str,
     partition: &ListOffsetsPartition,
     wanted: Wanted,
-    began_ns: u64,
+    terms: Terms,
 ) -> ListOffsetsPartitionResponse {
     let image = broker.image();
     let index = PartitionIndex(partition.partition_index);
@@ -120,11 +131,13 @@ async fn find(
     );
     let found = match wanted {
         _ if !is_local && is_tiered() => {
-            Box::pin(find_in_time(broker, key, wanted, partition.timestamp, began_ns)).await
+            Box::pin(find_in_time(broker, key, wanted, partition.timestamp, terms)).await
         }
-        Wanted::Ask(call) => broker.shard.call(key, call, partition.timestamp).await,
+        Wanted::Ask(call) => {
+            terms.replica.call(&broker.shard, key, call, partition.timestamp).await
+        }
         Wanted::Tier(offset @ TierOffset::EarliestLocal) => {
-            broker.shard.tier_offset(key, offset).await
+            terms.replica.tier_offset(&broker.shard, key, offset).await
         }
         Wanted::Tier(_) => return answer(partition, ErrorCode::None),
         Wanted::Unsupported => return answer(partition, ErrorCode::UnsupportedVersion),
@@ -147,7 +160,7 @@ async fn find_in_time(
     key: TopicPartition,
     wanted: Wanted,
     timestamp: i64,
-    began_ns: u64,
+    Terms { replica, began_ns }: Terms,
 ) -> Result<CallResponse, Failure> {
     let env = broker.shard.env();
     let spent = Duration::from_nanos(env.monotonic_ns() - began_ns);
@@ -156,8 +169,8 @@ async fn find_in_time(
     let slot = join.slot(0);
     env.spawn(async move {
         slot.fulfil(match wanted {
-            Wanted::Ask(call) => shard.call(key, call, timestamp).await,
-            Wanted::Tier(offset) => shard.tier_offset(key, offset).await,
+            Wanted::Ask(call) => replica.call(&shard, key, call, timestamp).await,
+            Wanted::Tier(offset) => replica.tier_offset(&shard, key, offset).await,
             Wanted::Unsupported => Err(Failure::Invalid),
         });
     });

@@ -43,3 +43,6 @@ macro_rules! filled {
     }};
 }
 pub(crate) use filled;
+
+/// The replica ID of tools that read every replica, such as `kafka-replica-verification.sh`.
+pub(super) const DEBUGGING_CONSUMER: i32 = -2;

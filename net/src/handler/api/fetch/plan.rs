@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use millrace_engine::{
     acl::Resource,
-    config::CompressionType,
     io::runtime::RealEnv,
     meta::{Image, Topic},
     shard::{
@@ -17,7 +16,7 @@ use millrace_engine::{
 use smallvec::SmallVec;
 
 use crate::{
-    handler::shared::{Guard, Operation, ResourceType, call::Call},
+    handler::shared::{DEBUGGING_CONSUMER, Guard, Operation, ResourceType, call::Call},
     session::{
         ActiveFetch,
         watch::{Followed, Terms, Watched},
@@ -28,17 +27,11 @@ use crate::{
     },
 };
 
-/// Before this version a reader may not know zstd (KIP-110).
-const ZSTD_SINCE: i16 = 10;
-
 /// From this version on topics are named by their ids (KIP-516).
 pub(super) const TOPIC_IDS_SINCE: i16 = 13;
 
 /// From this version on a consumer names its rack, and may read from a follower (KIP-392).
 const FOLLOWERS_SINCE: i16 = 11;
-
-/// The replica ID of tools that read every replica, such as `kafka-replica-verification.sh`.
-const DEBUGGING_CONSUMER: i32 = -2;
 
 pub(super) const READ_COMMITTED: i8 = 1;
 
@@ -206,10 +199,6 @@ impl<'a> Checks<'a> {
     fn partition(&self, topic: &Topic, asked: &Asked) -> Result<FetchPartition, ErrorCode> {
         let partition = TopicPartition { topic: topic.id, partition: PartitionIndex(asked.index) };
         topic.partition(partition.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let is_zstd = topic.config.compression_type == CompressionType::Zstd;
-        if is_zstd && self.call.header.version < ZSTD_SINCE {
-            return Err(ErrorCode::UnsupportedCompressionType);
-        }
         let rack = &self.request.rack_id;
         let preferred =
             self.redirects.then(|| follower_in_rack(self.call, self.image, partition, rack));
