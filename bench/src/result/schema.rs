@@ -11,8 +11,7 @@ use super::{
 
 const SCHEMA: &str = include_str!("../../../docs/bench-result.schema.json");
 
-/// Checks a value as far as our schema says something: types, names and what is required. A name
-/// that the schema lacks is an error too.
+/// Checks the types and the names of a value. It must have all fields of the schema, and no others.
 fn check(schema: &Value, root: &Value, value: &Value, path: &str) -> Result<(), String> {
     if let Some(reference) = schema["$ref"].as_str() {
         let name = reference.rsplit('/').next().unwrap_or_default();
@@ -42,8 +41,7 @@ fn check(schema: &Value, root: &Value, value: &Value, path: &str) -> Result<(), 
         check(&schema["items"], root, item, &format!("{path}[{at}]"))?;
     }
     let Some(fields) = value.as_object() else { return Ok(()) };
-    for required in schema["required"].as_array().into_iter().flatten() {
-        let name = required.as_str().unwrap_or_default();
+    for name in schema["properties"].as_object().into_iter().flat_map(|it| it.keys()) {
         fields.get(name).ok_or_else(|| format!("{path}: {name} is missing"))?;
     }
     for (name, field) in fields {
@@ -233,14 +231,24 @@ fn the_schema_has_every_field_with_its_type() {
 }
 
 #[test]
-fn the_schema_has_no_field_that_is_gone() {
+fn every_field_has_a_description() {
     let schema: Value = serde_json::from_str(SCHEMA).expect("the schema is JSON");
     let definitions = schema["$defs"].as_object().expect("it has some").values();
     for object in definitions.chain([&schema]) {
         let fields = object["properties"].as_object().expect("every one is an object");
-        // Everything is written always, so what is required is what there is.
-        let required = object["required"].as_array().expect("all are");
-        assert_eq!(fields.len(), required.len(), "{object}");
         assert!(fields.values().all(|field| field["description"].is_string()));
+    }
+}
+
+#[test]
+fn the_schema_requires_only_what_every_release_has_written() {
+    let schema: Value = serde_json::from_str(SCHEMA).expect("the schema is JSON");
+    for line in include_str!("../../tests/released-fields.txt").lines().skip(1) {
+        let mut words = line.split(' ');
+        let object = match words.next().expect("a name") {
+            "result" => &schema,
+            name => &schema["$defs"][name],
+        };
+        assert_eq!(object["required"], json!(words.collect::<Vec<_>>()), "{line}");
     }
 }
