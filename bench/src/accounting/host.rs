@@ -13,6 +13,39 @@ const FILES: [(&str, &str); 5] = [
     ("cgroup_memory_max", "/sys/fs/cgroup/memory.max"),
 ];
 
+/// Files in which a hypervisor or a cloud names itself.
+const FIRMWARE_FILES: [&str; 4] = [
+    "/sys/hypervisor/type",
+    "/sys/class/dmi/id/sys_vendor",
+    "/sys/class/dmi/id/product_name",
+    "/sys/firmware/devicetree/base/compatible",
+];
+
+/// Words in those files that only a virtual machine has, in lower case.
+const VIRTUAL_WORDS: [&str; 10] = [
+    "amazon ec2",
+    "compute engine",
+    "dummy-virt",
+    "kvm",
+    "openstack",
+    "parallels",
+    "qemu",
+    "virtual",
+    "vmware",
+    "xen",
+];
+
+/// Arm's cores in servers, by their part number.
+const ARM_PARTS: [(&str, &str); 7] = [
+    ("0xd08", "Cortex-A72"),
+    ("0xd0c", "Neoverse N1"),
+    ("0xd40", "Neoverse V1"),
+    ("0xd49", "Neoverse N2"),
+    ("0xd4f", "Neoverse V2"),
+    ("0xd84", "Neoverse V3"),
+    ("0xd8e", "Neoverse N3"),
+];
+
 /// Where the kernel says for each weakness of the CPU what it does about it.
 const VULNERABILITIES: &str = "/sys/devices/system/cpu/vulnerabilities";
 
@@ -23,13 +56,14 @@ pub fn facts() -> BTreeMap<String, String> {
     let memory = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
     let cores = std::thread::available_parallelism().ok().map(|cores| cores.to_string());
-    let kind = if cpu.contains(" hypervisor") { "virtual" } else { "metal" };
+    let firmware = FIRMWARE_FILES.map(|path| fs::read_to_string(path).unwrap_or_default());
+    let kind = machine_kind(&cpu, &firmware.join(" "));
     let mut facts = BTreeMap::from([
         ("architecture".to_owned(), std::env::consts::ARCH.to_owned()),
         ("machine".to_owned(), kind.to_owned()),
     ]);
     let found = [
-        ("cpu", field(&cpu, "model name")),
+        ("cpu", cpu_name(&cpu)),
         ("cores", cores),
         ("memory", field(&memory, "MemTotal")),
         ("open_files_max", open_files(&limits)),
@@ -43,6 +77,37 @@ pub fn facts() -> BTreeMap<String, String> {
         facts.extend(value.map(|value| (name.to_owned(), value)));
     }
     facts
+}
+
+/// `virtual`, `metal` or `unknown`. Only an x86 CPU says whether it runs under a hypervisor.
+fn machine_kind(cpuinfo: &str, firmware: &str) -> &'static str {
+    let firmware = firmware.to_ascii_lowercase();
+    match field(cpuinfo, "flags") {
+        Some(flags) if flags.split(' ').any(|it| it == "hypervisor") => "virtual",
+        Some(_) => "metal",
+        None if firmware.contains(".metal") => "metal",
+        None if VIRTUAL_WORDS.iter().any(|word| firmware.contains(word)) => "virtual",
+        None => "unknown",
+    }
+}
+
+/// The model of an x86 CPU, or the implementer and the part of an Arm CPU.
+fn cpu_name(cpuinfo: &str) -> Option<String> {
+    let Some(implementer) = field(cpuinfo, "CPU implementer") else {
+        return field(cpuinfo, "model name");
+    };
+    let part = field(cpuinfo, "CPU part")?;
+    let known = ARM_PARTS.iter().find(|it| implementer == "0x41" && it.0 == part);
+    let name = known.map(|it| format!("Arm {}, ", it.1)).unwrap_or_default();
+    Some(format!("{name}implementer {implementer}, part {part}"))
+}
+
+/// The memory of this host, or the limit of this container if that is lower.
+pub(crate) fn memory_bytes() -> Option<u64> {
+    let total = field(&fs::read_to_string("/proc/meminfo").ok()?, "MemTotal")?;
+    let bytes = total.strip_suffix(" kB")?.parse::<u64>().ok()? << 10;
+    let limit = fs::read_to_string("/sys/fs/cgroup/memory.max").unwrap_or_default();
+    Some(limit.trim().parse().map_or(bytes, |limit| bytes.min(limit)))
 }
 
 /// Device, type and options of the file system on which the process `pid` finds `path`.
@@ -109,6 +174,21 @@ fn mitigations(folder: &Path) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_arm_host_is_metal_only_on_evidence_and_its_cpu_has_a_name() {
+        let arm = "Features\t: fp asimd\nCPU implementer\t: 0x41\nCPU part\t: 0xd40\n";
+        let firmware = ["", "Amazon EC2 m7g.large", "Amazon EC2 m7g.metal", "linux,dummy-virt"];
+        assert_eq!(
+            firmware.map(|it| machine_kind(arm, it)),
+            ["unknown", "virtual", "metal", "virtual"]
+        );
+        let x86 = ["flags\t: fpu hypervisor sse", "flags\t: fpu sse"];
+        assert_eq!(x86.map(|it| machine_kind(it, "")), ["virtual", "metal"]);
+        assert_eq!(cpu_name(arm).as_deref(), Some("Arm Neoverse V1, implementer 0x41, part 0xd40"));
+        let other = cpu_name(&arm.replace("0x41", "0xc0"));
+        assert_eq!(other.as_deref(), Some("implementer 0xc0, part 0xd40"));
+    }
 
     #[test]
     fn facts_are_read_from_what_the_kernel_writes() {

@@ -84,9 +84,11 @@ pub(crate) fn disk_read_bytes() -> Option<u64> {
     sum(&disks, 5, is_disk).map(|sectors| sectors * SECTOR_BYTES)
 }
 
-/// Partitions and what is stacked on disks would count the same bytes again.
+/// Partitions and what is stacked on disks would count the same bytes again. So would the head of a
+/// multipath NVMe drive, which has no statistics of its own on older kernels.
 fn is_disk(name: &str) -> bool {
-    Path::new("/sys/block").join(name).join("device").exists()
+    let device = fs::canonicalize(Path::new("/sys/block").join(name).join("device"));
+    device.is_ok_and(|path| !path.starts_with("/sys/devices/virtual/nvme-subsystem"))
 }
 
 /// Adds up a column (from 0) of `/proc/diskstats` over real disks; older kernels have fewer.
