@@ -239,13 +239,35 @@ impl Workload {
                 _ => drop(config.set_if_known(name, value)),
             }
         }
-        // As in Kafka, the default makes room for a long linger or request timeout.
-        if !self.producer_property.iter().any(|it| it.starts_with("delivery.timeout.ms=")) {
-            let least_ms = config.linger_ms.saturating_add(config.client.request_timeout_ms);
-            config.delivery_timeout_ms = config.delivery_timeout_ms.max(least_ms);
-        }
+        self.fit_to_client(&mut config)?;
         config.validate()?;
         Ok(config)
+    }
+
+    /// Applies the rules of the load's client. The native client checks those of Java.
+    fn fit_to_client(&self, config: &mut ProducerConfig) -> Result<()> {
+        let is_timeout = |it: &String| it.starts_with("delivery.timeout.ms=");
+        if !self.native_properties().iter().any(is_timeout) {
+            // As in Kafka, the default makes room for a long linger or request timeout.
+            let least_ms = config.linger_ms.saturating_add(config.client.request_timeout_ms);
+            config.delivery_timeout_ms = config.delivery_timeout_ms.max(least_ms);
+        } else if self.client() == BatchAs::Librdkafka {
+            // librdkafka takes 0 for no limit, and ends a request when its records time out.
+            if config.delivery_timeout_ms == 0 {
+                config.delivery_timeout_ms = i32::MAX.unsigned_abs().into();
+            }
+            let left_ms = config.delivery_timeout_ms.saturating_sub(config.linger_ms);
+            first_broken(&[(
+                left_ms > 0,
+                "delivery.timeout.ms must be above linger.ms; raise it",
+            )])?;
+            config.client.request_timeout_ms = config.client.request_timeout_ms.min(left_ms);
+        }
+        if self.client() == BatchAs::Librdkafka {
+            // Its batch.size is only a limit, which may exceed its queue.
+            config.batch_size = config.batch_size.min(config.buffer_memory);
+        }
+        Ok(())
     }
 
     /// The bytes that one producer sends during the longest outage that its records survive. With a

@@ -102,6 +102,7 @@ impl Workload {
                 ("compression.level", Ok(1..)) if compression::is_level(&level) => &level,
                 ("message.max.bytes", _) => "max.request.size",
                 ("message.send.max.retries", _) => "retries",
+                ("message.timeout.ms", _) => "delivery.timeout.ms",
                 _ => PRODUCER_FIELDS.iter().find(|it| it.1 == name).map_or(name, |it| it.0),
             };
             Some(format!("{name}={value}"))

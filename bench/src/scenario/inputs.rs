@@ -124,16 +124,17 @@ impl Inputs {
         if security.is_secured() {
             scenario = scenario.with_security(security);
         }
-        let mut narrowed = None;
+        let (mut ignored, mut narrowed) = (None, None);
         if let Some((max_latency_ms, effort, file)) = tuning {
             let flagged = with_flags(scenario.clone())?.0;
             let settings = file.map(|it| present::read(it, flagged.client(), &mut notices));
+            ignored = scenario.keys_not_tuned();
             scenario.prepare_tuning(max_latency_ms, effort, flagged.client());
             scenario.start_from(settings.transpose()?.unwrap_or_default(), flagged);
             narrowed = scenario.narrow_acks(&with_flags(scenario.clone())?.0);
         }
         let (mut scenario, mut conflicts) = with_flags(scenario)?;
-        conflicts.extend(narrowed);
+        conflicts.extend(ignored.into_iter().chain(narrowed));
         notices.extend(add_keys_for_faults(&mut scenario));
         notices.extend(check_trace(&scenario)?);
         Ok(Self {

@@ -46,6 +46,28 @@ fn names_buffer(settings: &[String]) -> bool {
 }
 
 impl Workload {
+    /// The notice about the keys of this scenario that [`Workload::prepare_tuning`] replaces.
+    pub(super) fn keys_not_tuned(&self) -> Option<String> {
+        let default = Self::default();
+        let keys = [
+            ("limit", self.limit != default.limit),
+            ("mode", self.mode != default.mode),
+            ("vary", self.vary != default.vary),
+            ("design", self.design != default.design),
+            ("warmup_s", self.warmup_s != default.warmup_s),
+            ("duration_s", self.duration_s != default.duration_s),
+            ("repetitions", self.repetitions != default.repetitions),
+        ];
+        let keys: Vec<_> = keys.into_iter().filter(|it| it.1).map(|it| it.0).collect();
+        (!keys.is_empty()).then(|| {
+            format!(
+                "`bench tune` ignores the scenario's {}; its limit is --max-latency-ms, and only \
+                 flags change its loads",
+                keys.join(", ")
+            )
+        })
+    }
+
     /// Replaces the lengths and the sweep of a scenario with those of an exploration.
     pub(super) fn prepare_tuning(&mut self, max_latency_ms: f64, effort: Effort, client: BatchAs) {
         if self.name == Self::default().name {
@@ -205,6 +227,35 @@ mod tests {
         for other in ["keys=0", "rate=100", "batch.size=64k", "batch_as=librdkafka"] {
             assert_eq!(buffer(&[other.to_owned()]), 32, "{other}");
         }
+    }
+
+    #[test]
+    fn every_key_that_tuning_replaces_is_named() {
+        let text = "limit = ['end-to-end.p99=1us']\nmode = 'saturate'\nvary = ['linger.ms=1,2']\n\
+                    design = 'pairwise'\nwarmup_s = 7\nduration_s = 7\nrepetitions = 7\nkeys = 7";
+        let given = Workload::parse("mine.toml", text).expect("valid");
+        let (mut tuned, notice) = (given.clone(), given.keys_not_tuned().expect("some are"));
+        tuned.prepare_tuning(20.0, Effort::Full, BatchAs::Java);
+        let [given, tuned] =
+            [given, tuned].map(|it| it.to_toml().parse::<toml::Table>().expect("TOML"));
+        for key in text.lines().filter_map(|line| line.split(' ').next()) {
+            assert_eq!(given.get(key) != tuned.get(key), notice.contains(key), "{key}");
+        }
+        assert_eq!(Workload::default().keys_not_tuned(), None);
+    }
+
+    #[test]
+    fn librdkafka_has_its_own_rules_for_timeouts_and_buffers() {
+        let is_valid = |batch_as, property: &str| {
+            let producer_property = vec![property.to_owned()];
+            Workload { batch_as, producer_property, ..Workload::default() }.validate().is_ok()
+        };
+        for property in ["delivery.timeout.ms=10000", "delivery.timeout.ms=0", "buffer.memory=9000"]
+        {
+            assert!(is_valid(BatchAs::Librdkafka, property) && !is_valid(BatchAs::Java, property));
+        }
+        assert!(is_valid(BatchAs::Librdkafka, "message.timeout.ms=10000"));
+        assert!(!is_valid(BatchAs::Librdkafka, "delivery.timeout.ms=5"));
     }
 
     #[test]
