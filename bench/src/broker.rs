@@ -15,7 +15,8 @@ use millrace_net::client::{
 use crate::{accounting::host, product, result::PRODUCT};
 
 /// Settings that decide about latency and durability, told even where nobody set them.
-const ALWAYS: [&str; 7] = [
+const ALWAYS: [&str; 8] = [
+    "broker.session.timeout.ms",
     "log.dir",
     "log.dirs",
     "log.flush.interval.messages",

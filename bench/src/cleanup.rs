@@ -73,6 +73,13 @@ pub struct Cleaner {
     has_work: bool,
     /// How the names of topics start that could not be deleted, by their cluster and settings.
     undeleted: BTreeMap<String, String>,
+    /// How the names of the next new topics start, if another host has chosen that.
+    next_prefix: Option<String>,
+}
+
+/// How the names of a load's new temporary topics start.
+pub(crate) fn new_prefix() -> String {
+    format!("{TEMPORARY_TOPIC}{:08x}", new_run())
 }
 
 impl Cleaner {
@@ -84,7 +91,16 @@ impl Cleaner {
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
         let process =
             command.spawn().map_err(|it| ClientError::from_io("the clean-up process", &it))?;
-        Ok(Self { process: Some(process), has_work: false, undeleted: BTreeMap::new() })
+        Ok(Self {
+            process: Some(process),
+            has_work: false,
+            undeleted: BTreeMap::new(),
+            next_prefix: None,
+        })
+    }
+
+    pub(crate) fn use_next(&mut self, prefix: String) {
+        self.next_prefix = Some(prefix);
     }
 
     /// How the names of a load's topics start. Topics that could not be deleted are used again.
@@ -93,7 +109,7 @@ impl Cleaner {
             return scenario.topic.clone();
         }
         let earlier = self.undeleted.remove(&shape(scenario, servers));
-        earlier.unwrap_or_else(|| format!("{TEMPORARY_TOPIC}{:08x}", new_run()))
+        earlier.or(self.next_prefix.take()).unwrap_or_else(new_prefix)
     }
 
     pub(crate) fn note_undeleted(&mut self, scenario: &Workload, servers: &str, prefix: &str) {

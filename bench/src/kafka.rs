@@ -42,14 +42,20 @@ pub struct Installation {
 impl Installation {
     /// The jars named by `MILLRACE_KAFKA_LIB`, or fetched once into the user's cache with Maven.
     pub fn fetch() -> io::Result<Self> {
+        Self::fetch_version(VERSION)
+    }
+
+    /// The same for any `version`. `MILLRACE_KAFKA_LIB` stands only for the default one.
+    pub(crate) fn fetch_version(version: &str) -> io::Result<Self> {
         let logging = [("log4j2.xml", include_str!("../kafka/log4j2.xml"))];
         let logging = cache::made("java", &logging, Command::new("java").arg("-version"))?;
-        let lib = match std::env::var_os("MILLRACE_KAFKA_LIB") {
+        let lib = match std::env::var_os("MILLRACE_KAFKA_LIB").filter(|_| version == VERSION) {
             Some(lib) => std::path::absolute(lib)?,
             None => {
                 let pom = [("pom.xml", include_str!("../kafka/pom.xml"))];
-                let name = format!("kafka-{VERSION}");
-                cache::made(&name, &pom, Command::new("mvn").args(FETCH))?.join("lib")
+                let mut maven = Command::new("mvn");
+                maven.args(FETCH).arg(format!("-Dkafka.version={version}"));
+                cache::made(&format!("kafka-{version}"), &pom, &mut maven)?.join("lib")
             }
         };
         Ok(Self { class_path: lib.join("*").into(), lib }.with_classes(&logging))
@@ -83,6 +89,18 @@ impl Installation {
     #[must_use]
     pub fn broker(&self, folder: &Path, heap_mib: u32) -> Command {
         let mut java = self.java("kafka.Kafka", heap_mib);
+        java.arg(folder.join("server.properties"));
+        java
+    }
+
+    /// As [`Installation::broker`], with only these options of the JVM.
+    pub(crate) fn broker_with<'o>(
+        &self,
+        folder: &Path,
+        options: impl Iterator<Item = &'o str>,
+    ) -> Command {
+        let mut java = Command::new("java");
+        java.args(options).arg("-cp").arg(&self.class_path).arg("kafka.Kafka");
         java.arg(folder.join("server.properties"));
         java
     }

@@ -195,6 +195,11 @@ impl<'t> Limit<'t> {
             None if matches!(self.figure, Figure::Count(_)) => {
                 format!("{} is unknown, because records were not read", self.name)
             }
+            None if matches!(self.figure, Figure::EndToEnd(_))
+                && latencies.end_to_end.is_none() =>
+            {
+                format!("{} was not measured, or is withheld", self.name)
+            }
             None => event
                 .and_then(|it| it.why_missing(target))
                 .unwrap_or_else(|| format!("too few records were measured for {}", self.name)),

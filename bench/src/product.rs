@@ -3,7 +3,7 @@
 //! Kafka's protocol tells neither. Millrace is recognized by the names of its settings. A version,
 //! and Apache Kafka, are recognized only by the files of a process on this host.
 
-use std::{fs, os::unix::fs::MetadataExt, process::Command};
+use std::{collections::BTreeMap, fs, os::unix::fs::MetadataExt, process::Command};
 
 use millrace_net::client::admin::ConfigEntry;
 
@@ -11,6 +11,68 @@ use crate::accounting::process::command_line;
 
 /// The fact that a broker has if it is known to be unoptimized.
 pub const UNOPTIMIZED: &str = "unoptimized build";
+
+/// The facts about what a broker runs on.
+pub const IO_BACKEND: &str = "I/O backend";
+pub const JAVA: &str = "Java version";
+pub const JVM_OPTIONS: &str = "JVM options";
+
+/// The I/O backends of the Millrace processes `pids`, or the JVM of the first. Of another user's
+/// process, only the JVM's options can be seen.
+pub fn runtime(pids: &[u32]) -> Vec<(String, String)> {
+    let Some(&first) = pids.first() else { return Vec::new() };
+    let words = command_line(first);
+    let program = words.first().and_then(|it| it.rsplit('/').next()).unwrap_or_default();
+    if program != "java" {
+        let backends = pids.iter().filter_map(|pid| io_backend(*pid));
+        return Vec::from_iter(listed_backends(backends));
+    }
+    // A system property may hold a password.
+    let options: Vec<&str> =
+        words.iter().map(String::as_str).filter(|it| it.starts_with("-X")).collect();
+    let facts = [(JAVA, java_version(first)), (JVM_OPTIONS, Some(options.join(" ")))];
+    facts.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+}
+
+/// The fact with each of `backends`, or with only one if they are the same.
+pub fn listed_backends<'b>(backends: impl Iterator<Item = &'b str>) -> Option<(String, String)> {
+    let all: Vec<_> = backends.collect();
+    let first = *all.first()?;
+    let text = if all.iter().all(|it| *it == first) { first.to_owned() } else { all.join(", ") };
+    Some((IO_BACKEND.to_owned(), text))
+}
+
+/// Each shard of Millrace has a thread, and on io_uring a ring.
+fn io_backend(pid: u32) -> Option<&'static str> {
+    let list = |folder| fs::read_dir(format!("/proc/{pid}/{folder}")).ok().map(Iterator::flatten);
+    let names = list("task")?.filter_map(|it| fs::read_to_string(it.path().join("comm")).ok());
+    let shards = names.filter(|name| name.starts_with("shard-")).count();
+    let files = list("fd")?.filter_map(|entry| fs::read_link(entry.path()).ok());
+    match files.filter(|it| it.as_os_str() == "anon_inode:[io_uring]").count() {
+        _ if shards == 0 => None,
+        0 => Some("epoll"),
+        rings if rings < shards => Some("io_uring and epoll"),
+        _ => Some("io_uring"),
+    }
+}
+
+/// From the file `release` of the JVM's installation.
+fn java_version(pid: u32) -> Option<String> {
+    let java = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
+    let release = format!("/proc/{pid}/root{}/release", java.parent()?.parent()?.display());
+    let release = fs::read_to_string(release).ok()?;
+    let version = release.lines().find_map(|it| it.strip_prefix("JAVA_VERSION="))?;
+    Some(version.trim_matches('"').to_owned())
+}
+
+/// The notice for a broker with these `facts` that does not run on io_uring.
+pub fn epoll_notice(facts: &BTreeMap<String, String>) -> Option<String> {
+    facts.get(IO_BACKEND).filter(|it| it.contains("epoll")).map(|_| {
+        "a Millrace broker ran on epoll, which is slower than io_uring; `millrace tune check` on its \
+         host says why"
+            .to_owned()
+    })
+}
 
 /// Whether the Millrace process `pid` runs a build of Cargo's `dev` profile. Of another program
 /// than this one, only its folder tells that.

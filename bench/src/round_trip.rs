@@ -17,7 +17,7 @@ use millrace_net::client::{
 
 use crate::{
     latency::Distribution,
-    preflight::{Access, Preflight, Volume},
+    preflight::{Access, Preflight, Volume, is_letters},
     quantity,
     random::Random,
     records::append_letters,
@@ -79,6 +79,7 @@ impl RoundTrips {
             writer: Some(security),
             reader: Some(security),
             has_groups: false,
+            sends: &|value| is_letters(value, self.record_size),
         })?;
         Ok(found)
     }

@@ -71,7 +71,9 @@ fn starts_a_secret(part: &str) -> bool {
 fn is_setting(piece: &str) -> bool {
     let is_plain = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '.' | '_' | '-');
     piece.split_once('=').is_some_and(|(name, _)| {
-        SERVE_FLAGS.contains(&name) || name.contains('.') && name.chars().all(is_plain)
+        SERVE_FLAGS.contains(&name)
+            || matches!(name, "heap" | "version")
+            || name.contains('.') && name.chars().all(is_plain)
     })
 }
 
@@ -106,6 +108,7 @@ impl RunFigures {
     pub fn hide_secrets(&mut self) {
         let manifest = &mut self.manifest;
         let values = hide_in_scenario(&mut manifest.scenario_toml);
+        hide_tool_options(&mut manifest.command);
         for word in manifest.command.iter_mut().chain(&mut manifest.lineup.prometheus) {
             *word = hidden(word);
         }
@@ -128,6 +131,21 @@ impl RunFigures {
         for reason in reasons.chain(&mut self.invalid_reason).chain(limits).chain(&mut self.notices)
         {
             *reason = values.iter().fold(reason.clone(), |text, it| text.replace(it, HIDDEN));
+        }
+    }
+}
+
+/// Keeps only the program's name of `--ssh` and `--kubectl`. Any word after it may be a credential,
+/// as in `sshpass -p WORD ssh`.
+fn hide_tool_options(command: &mut [String]) {
+    const FLAGS: [&str; 2] = ["--ssh", "--kubectl"];
+    let mut follows_flag = false;
+    for word in command {
+        let is_joined = word.split_once('=').is_some_and(|it| FLAGS.contains(&it.0));
+        let has_value = std::mem::replace(&mut follows_flag, FLAGS.contains(&&**word)) || is_joined;
+        let program = word.trim_start().split_once(char::is_whitespace).filter(|_| has_value);
+        if let Some(shown) = program.map(|(program, _)| format!("{program} {HIDDEN}")) {
+            *word = shown;
         }
     }
 }
@@ -155,6 +173,16 @@ pub(crate) fn hide_in_scenario(toml: &mut String) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_options_of_ssh_and_kubectl_are_hidden() {
+        let words = ["--kubectl", "kubectl --token=a", "--ssh=sshpass -p a ssh", "--faults", "a b"];
+        let mut command = words.map(str::to_owned);
+        hide_tool_options(&mut command);
+        let expected =
+            ["--kubectl", "kubectl [hidden]", "--ssh=sshpass [hidden]", "--faults", "a b"];
+        assert_eq!(command, expected);
+    }
 
     #[test]
     fn only_the_values_of_secrets_are_hidden() {

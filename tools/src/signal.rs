@@ -79,15 +79,26 @@ pub fn flag() -> io::Result<Arc<AtomicBool>> {
 
 /// As [`flag()`], and a closed terminal sets it too, unless `nohup` ignores that.
 pub fn flag_with_hangup() -> io::Result<Arc<AtomicBool>> {
-    let (stop, status) =
-        (flag()?, std::fs::read_to_string("/proc/self/status").unwrap_or_default());
+    let stop = flag()?;
+    if let Some(signal) = hangup() {
+        flag::register(signal, stop.clone())?;
+    }
+    Ok(stop)
+}
+
+/// Makes the signals of [`flag_with_hangup`] end the process while `is_fatal` is set.
+pub fn end_while(is_fatal: &Arc<AtomicBool>) -> io::Result<()> {
+    let mut signals = [SIGTERM, SIGINT].into_iter().chain(hangup());
+    signals.try_for_each(|it| flag::register_conditional_default(it, is_fatal.clone()).map(drop))
+}
+
+/// SIGHUP, unless it is ignored.
+fn hangup() -> Option<i32> {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status
         .lines()
         .find_map(|it| u64::from_str_radix(it.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    if ignored.is_some_and(|mask| mask & (1 << (SIGHUP - 1)) == 0) {
-        flag::register(SIGHUP, stop.clone())?;
-    }
-    Ok(stop)
+    ignored.is_some_and(|mask| mask & (1 << (SIGHUP - 1)) == 0).then_some(SIGHUP)
 }
 
 /// Ends the process as `signal` does where nobody takes it over.

@@ -8,6 +8,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millrace_net::client::error::{ClientError, Result};
+use serde::{Deserialize, Serialize};
+
+use crate::{result::Lineup, secrets::hidden};
+
 /// Longest page that is read, in bytes, and how long it may take, in seconds.
 const PAGE_BYTES: u64 = 64 << 20;
 const TIMEOUT_S: u64 = 5;
@@ -16,7 +21,7 @@ const TIMEOUT_S: u64 = 5;
 pub type Metrics = BTreeMap<String, f64>;
 
 /// A page, and what is wanted of it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Endpoint {
     /// `http://HOST:PORT/PATH`.
     pub url: String,
@@ -32,6 +37,20 @@ pub struct Scraper {
 }
 
 impl Endpoint {
+    /// The endpoint of `--prometheus`.
+    pub(crate) fn of(lineup: &Lineup) -> Option<Self> {
+        Some(Self { url: lineup.prometheus.clone()?, names: lineup.metrics.clone() })
+    }
+
+    /// Fails unless the page has all metrics.
+    pub(crate) fn check(&self) -> Result<()> {
+        let url = hidden(&self.url);
+        let failed = |reason: String| ClientError::invalid(format!("--prometheus {url}: {reason}"));
+        let found = self.scrape().map_err(|error| failed(error.to_string()))?;
+        let missing = self.names.iter().find(|name| !found.contains_key(*name));
+        missing.map_or(Ok(()), |name| Err(failed(format!("the endpoint has no metric {name}"))))
+    }
+
     /// Those of the values that the page has now.
     ///
     /// # Errors

@@ -15,11 +15,14 @@ use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Kind, Result};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::pipe::{POLL_INTERVAL, Pipe, RUNNER_SILENCE_MAX};
+use super::{
+    link::Invitation,
+    pipe::{POLL_INTERVAL, Pipe, RUNNER_SILENCE_MAX},
+};
 
 /// Both ends must be the same program, because they exchange its own structures. The protocol's
 /// number tells apart builds that have the same package version.
-pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " with worker protocol 2");
+pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " with worker protocol 3");
 
 /// The limit on a request to a worker that is alive. It may have to build a driver.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1_800);
@@ -32,7 +35,7 @@ pub(crate) type GoOn<'g> = &'g dyn Fn() -> bool;
 
 /// A request to a worker. The response is a `Result` with the text of any error.
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Message<L = (), N = ()> {
+pub(crate) enum Message<L = (), N = (), R = ()> {
     Version,
     /// Stores the next message as this file in the worker's directory.
     Put(PathBuf),
@@ -40,6 +43,12 @@ pub(crate) enum Message<L = (), N = ()> {
     Load(L),
     /// About the brokers that the worker runs.
     Node(N),
+    /// Makes the worker listen on this address for the leader.
+    Invite(String),
+    /// Makes the worker the leader of these workers, each with its name.
+    Link(Vec<(String, Invitation)>),
+    /// About the loads that the worker leads.
+    Lead(R),
 }
 
 /// A worker, as the benchmark sees it.

@@ -26,6 +26,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Ends the Job of a killed benchmark if its pods never start.
 const LIFETIME_S: u32 = 7 * 86_400;
 
+/// A worker ends at once, unless it leads a load and still has to delete its topics.
+const GRACE_S: u32 = 25;
+
 /// The states of a container that waiting does not cure.
 const STUCK: [&str; 4] =
     ["ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError"];
@@ -57,9 +60,9 @@ impl Job {
         Ok(Self { kubectl: kubectl.clone(), name })
     }
 
-    /// Attaches to each of `count` pods as soon as it runs.
-    pub fn attach(&self, count: usize, go_on: GoOn<'_>) -> Result<Vec<Arc<Host>>> {
-        let (mut hosts, began) = (Vec::<Arc<Host>>::new(), Instant::now());
+    /// Attaches to each of `count` pods as soon as it runs. Returns them with their addresses.
+    pub fn attach(&self, count: usize, go_on: GoOn<'_>) -> Result<Vec<(Arc<Host>, String)>> {
+        let (mut hosts, began) = (Vec::<(Arc<Host>, String)>::new(), Instant::now());
         let selector = format!("--selector=job-name={}", self.name);
         while hosts.len() < count {
             thread::sleep(POLL_INTERVAL);
@@ -75,11 +78,12 @@ impl Job {
                 let id = text(&pod["metadata"]["name"]);
                 let name = format!("{}/{id}", text(&pod["spec"]["nodeName"]));
                 let failed = |cause| ClientError::invalid(format!("pod {id} cannot run: {cause}"));
-                if is_running(pod).map_err(failed)? && hosts.iter().all(|it| it.name() != name) {
+                if is_running(pod).map_err(failed)? && hosts.iter().all(|it| it.0.name() != name) {
                     let mut attach = tool::command(&self.kubectl);
                     attach.args(["attach", "--stdin", "--quiet", "--container=worker", &id]);
                     let host = Host::spawn(&name, attach, Arc::default());
-                    hosts.push(Arc::new(host.map_err(|error| failed(error.to_string()))?));
+                    let host = Arc::new(host.map_err(|error| failed(error.to_string()))?);
+                    hosts.push((host, text(&pod["status"]["podIP"])));
                 }
             }
         }
@@ -147,10 +151,15 @@ fn manifest(options: &HostOptions, name: &str, count: u16) -> Value {
         },
     });
     let labels = json!({"app.kubernetes.io/name": "millrace-bench"});
+    // An autoscaler would take pods without resource requests for idle ones.
+    let annotations = json!({
+        "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
+        "karpenter.sh/do-not-disrupt": "true",
+    });
     let pod = json!({
         "containers": [container], "volumes": volumes, "restartPolicy": "Never",
         "automountServiceAccountToken": false, "enableServiceLinks": false,
-        "terminationGracePeriodSeconds": 1,
+        "terminationGracePeriodSeconds": GRACE_S,
         "topologySpreadConstraints": [{
             "maxSkew": 1, "topologyKey": "kubernetes.io/hostname",
             "whenUnsatisfiable": "ScheduleAnyway", "labelSelector": {"matchLabels": labels},
@@ -162,7 +171,7 @@ fn manifest(options: &HostOptions, name: &str, count: u16) -> Value {
             "completions": count, "parallelism": count, "completionMode": "Indexed",
             "backoffLimitPerIndex": 0, "ttlSecondsAfterFinished": 10,
             "activeDeadlineSeconds": LIFETIME_S,
-            "template": {"metadata": {"labels": labels}, "spec": pod},
+            "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod},
         },
     })
 }

@@ -13,7 +13,8 @@ pub struct HostOptions {
     #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = destination)]
     #[arg(conflicts_with_all = ["fsync_floor", "broker_pid"])]
     pub(super) hosts: Vec<Destination>,
-    /// Comma-separated ssh destinations on which to run the producers and consumers
+    /// Comma-separated ssh destinations on which to run the producers and consumers. The first
+    /// leads the loads, so this machine needs to reach no broker
     #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = destination)]
     #[arg(conflicts_with = "fsync_floor")]
     pub(super) worker_hosts: Vec<Destination>,
@@ -49,6 +50,9 @@ pub struct HostOptions {
     /// The cluster's address for those workers, if they use another listener
     #[arg(long, value_name = "HOST:PORT", conflicts_with = "targets")]
     pub(super) worker_bootstrap_server: Option<String>,
+    /// Create the topics and lead the loads from this machine, not from the first of those workers
+    #[arg(long)]
+    pub(super) lead_here: bool,
 }
 
 /// A host as `ssh` takes it, and the address for its brokers if the user chose one.
@@ -87,6 +91,12 @@ impl HostOptions {
             1 => Some("millrace"),
             _ => Some("millrace-3"),
         }
+    }
+
+    /// Whether the clients run on workers that the benchmark starts.
+    #[must_use]
+    pub fn has_workers(&self) -> bool {
+        !self.worker_hosts.is_empty() || self.job_workers.is_some()
     }
 
     /// The hosts as text, which is the same for a run and its continuation.

@@ -13,7 +13,7 @@ use super::{
     options::Destination,
     tool::{self, Call},
 };
-use crate::{cache, result::Lineup};
+use crate::{cache, preflight::lack_of_space, result::Lineup};
 
 const JAVA_VERSION_MIN: u32 = 17;
 
@@ -33,7 +33,8 @@ const OPTIONS: [&str; 7] = [
 
 /// Changes nothing. `$1` is the directory, and `$2` says whether Java is needed.
 const PROBE: &str = r#"echo; echo "system=$(uname -sm)"; echo "connection=$SSH_CONNECTION";
-    [ -d "$1" ] && [ -w "$1" ] && echo writable=yes;
+    [ -d "$1" ] && [ -w "$1" ] && echo writable=yes; echo "free=$(stat -f -c "%a %S" -- "$1")";
+    [ "$(stat -L -c %d -- "$1")" = "$(stat -c %d /)" ] && echo system_disk=yes;
     [ "$2" = true ] && echo "java=$(java -XX:-UsePerfData -version 2>&1 | grep " version ")";
     exit 0"#;
 
@@ -59,18 +60,31 @@ fn command(options: &HostOptions, host: &Destination, script: &str, words: &[Str
     ssh
 }
 
-/// Checks all hosts. Returns the address of each of the brokers' hosts.
-pub(super) fn probe(
-    options: &HostOptions,
+/// What a run needs of its hosts.
+#[derive(Clone, Copy)]
+pub(super) struct Needs {
+    pub clients_need_java: bool,
+    /// What one load stores on each of the brokers' hosts.
+    pub bytes: f64,
+}
+
+/// The address at which ssh reached a host, or what that host lacks.
+type Judgement = std::result::Result<Option<String>, String>;
+
+/// Asks all hosts, those of the brokers first.
+fn ask<'o>(
+    options: &'o HostOptions,
     lineup: &Lineup,
-    clients_need_java: bool,
+    needs: Needs,
+    notices: &mut Vec<String>,
     go_on: GoOn<'_>,
-) -> Result<Vec<String>> {
+) -> Result<Vec<(&'o Destination, Judgement)>> {
+    let HostOptions { hosts, host_dir, worker_hosts, worker_dir, .. } = options;
     let kinds = [
-        (&options.hosts, ("--host-dir", options.host_dir.as_str()), lineup.starts_kafka()),
-        (&options.worker_hosts, ("--worker-dir", &options.worker_dir), clients_need_java),
+        (hosts, ("--host-dir", host_dir.as_str(), needs.bytes), lineup.kafka_targets() > 0),
+        (worker_hosts, ("--worker-dir", worker_dir, 0.0), needs.clients_need_java),
     ];
-    let mut probes = Vec::new();
+    let (mut probes, mut on_system_disk) = (Vec::new(), Vec::new());
     for (hosts, directory, needs_java) in kinds {
         let words = [directory.1.to_owned(), needs_java.to_string()];
         let start =
@@ -79,6 +93,10 @@ pub(super) fn probe(
             for (host, call) in at_once.iter().map(start).collect::<Vec<_>>() {
                 let output = call.and_then(|it| it.finish(go_on));
                 let output = output.map_err(|cause| format!("cannot be reached ({cause})"));
+                let has_broker = probes.len() < options.hosts.len() && lineup.starts_brokers();
+                if has_broker && output.as_ref().is_ok_and(|it| it.contains("system_disk=yes")) {
+                    on_system_disk.push(host.name.as_str());
+                }
                 probes.push((host, output.and_then(|it| judge(&it, directory))));
             }
             if !go_on() {
@@ -86,6 +104,24 @@ pub(super) fn probe(
             }
         }
     }
+    if !on_system_disk.is_empty() {
+        notices.push(format!(
+            "the brokers write to the system disk of {}; choose another disk with --host-dir",
+            on_system_disk.join(", ")
+        ));
+    }
+    Ok(probes)
+}
+
+/// Checks all hosts. Returns the address of each, those of the brokers first.
+pub(super) fn probe(
+    options: &HostOptions,
+    lineup: &Lineup,
+    needs: Needs,
+    notices: &mut Vec<String>,
+    go_on: GoOn<'_>,
+) -> Result<Vec<String>> {
+    let probes = ask(options, lineup, needs, notices, go_on)?;
     let is_cluster = options.hosts.len() > 1 && lineup.starts_brokers();
     let is_loopback = |address: &str| address.parse().is_ok_and(|it: IpAddr| it.is_loopback());
     let (mut addresses, mut problems) = (Vec::new(), Vec::new());
@@ -108,15 +144,11 @@ pub(super) fn probe(
         let problems = escape_controls(&problems.join("; ")).into_owned();
         return Err(ClientError::invalid(format!("nothing was started: {problems}")));
     }
-    addresses.truncate(options.hosts.len());
     Ok(addresses)
 }
 
-/// The address at which ssh reached the host that printed `output`, or what that host lacks.
-fn judge(
-    output: &str,
-    (flag, directory): (&str, &str),
-) -> std::result::Result<Option<String>, String> {
+/// Judges the host that printed `output`. It must have room for `bytes` in its `directory`.
+fn judge(output: &str, (flag, directory, bytes): (&str, &str, f64)) -> Judgement {
     let field = |name| output.lines().rev().find_map(|line| line.strip_prefix(name));
     let (system, own) = (field("system="), format!("Linux {}", std::env::consts::ARCH));
     let system = system.ok_or("runs no shell commands for this user")?;
@@ -125,6 +157,11 @@ fn judge(
     }
     if field("writable=").is_none() {
         return Err(format!("has no writable directory {directory} (choose one with {flag})"));
+    }
+    let free =
+        field("free=").and_then(|it| it.split(' ').map(|it| it.parse::<f64>().ok()).product());
+    if let Some(lack) = free.and_then(|free| lack_of_space(free, bytes)) {
+        return Err(format!("has {lack} in {directory} (choose another disk with {flag})"));
     }
     if let Some(line) = field("java=") {
         let version = line.split('"').nth(1);
@@ -180,13 +217,22 @@ mod tests {
     fn a_host_needs_this_architecture_and_a_recent_java() {
         let judged = |more: &str| {
             let system = format!("Hello\nsystem=Linux {}", std::env::consts::ARCH);
-            judge(&format!("{system}\nconnection=::2 1 ::3 22\nwritable=yes\n{more}"), ("", ""))
+            judge(
+                &format!("{system}\nconnection=::2 1 ::3 22\nwritable=yes\n{more}"),
+                ("", "", 1e9),
+            )
         };
-        for fine in ["", "java=openjdk version \"17.0.15\" 2025", "java=java version \"25-ea\""] {
+        for fine in [
+            "",
+            "free=300000 4096",
+            "java=openjdk version \"17.0.15\" 2025",
+            "java=java version \"25-ea\"",
+        ] {
             assert_eq!(judged(fine), Ok(Some("::3".to_owned())));
         }
         for (output, problem) in [
             ("java=", "has no Java"),
+            ("free=200000 4096", "has only 819"),
             ("java=java version \"1.8.0_402\"", "has Java 1.8.0_402"),
             ("system=Darwin arm64", "runs Darwin arm64"),
         ] {

@@ -1,10 +1,12 @@
 //! What a load will write.
 
+use std::collections::HashSet;
+
 use millrace_net::client::error::Result;
 
 use super::{Load, Mode, schedule::DEFAULT_DURATION_S, values};
 use crate::{
-    preflight::{Access, Preflight, Volume},
+    preflight::{Access, Preflight, Volume, is_letters},
     quantity::Rate,
     settings::first_broken,
 };
@@ -50,6 +52,17 @@ impl Load {
         let (admin, reader) = (&self.producer_security()?, &self.consumer_security()?);
         let mut found = Preflight::new(&volume, servers);
         found.saturates = volume.is_unbounded();
+        let file = self.payload_file.as_ref().filter(|it| it.is_file() || it.is_dir());
+        let (text, parts) =
+            file.map(|it| values::of_file(self, it)).transpose()?.unwrap_or_default();
+        let of_file: HashSet<&[u8]> = parts.into_iter().map(|part| &text[part]).collect();
+        let sends = |value: &[u8]| match &self.payload_file {
+            _ if self.payload_monotonic => {
+                !value.is_empty() && value.iter().all(u8::is_ascii_digit)
+            }
+            Some(_) => of_file.contains(value),
+            None => is_letters(value, self.record_size),
+        };
         found.check(&Access {
             servers,
             topics: std::slice::from_ref(&self.topic),
@@ -58,6 +71,7 @@ impl Load {
             writer: Some(admin),
             reader: (self.mode == Mode::Both).then_some(reader),
             has_groups: false,
+            sends: &sends,
         })?;
         Ok(found)
     }

@@ -1,6 +1,7 @@
 //! What a command will write, and whether it may. The checks change nothing on a cluster.
 
 mod ownership;
+mod space;
 mod volume;
 
 use millrace_net::client::{
@@ -8,6 +9,9 @@ use millrace_net::client::{
     error::{ClientError, Result},
     security::ClientSecurity,
 };
+pub(crate) use ownership::is_letters;
+use serde::{Deserialize, Serialize};
+pub(crate) use space::lack_of_space;
 pub(crate) use volume::Volume;
 
 use crate::{security, topic::TEMPORARY_TOPIC};
@@ -16,7 +20,7 @@ use crate::{security, topic::TEMPORARY_TOPIC};
 const TOPICS_AT_ONCE: usize = 1_000;
 
 /// What the user should know before the first record is written.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Preflight {
     /// How much will be written, as a sentence.
@@ -42,6 +46,8 @@ pub(crate) struct Access<'a> {
     /// Those of the consumers, if there are any in this process.
     pub reader: Option<&'a ClientSecurity>,
     pub has_groups: bool,
+    /// Whether the command itself could send this value. It is for values without a stamp.
+    pub sends: &'a dyn Fn(&[u8]) -> bool,
 }
 
 impl Preflight {
@@ -76,12 +82,8 @@ impl Preflight {
             if !access.is_temporary && self.used_topic.is_none() {
                 let mut reader =
                     security::admin(access.servers, access.reader.unwrap_or(access.admin))?;
-                let used = ownership::first_used(
-                    &mut reader,
-                    known.values(),
-                    access.topics.len(),
-                    &mut self.warnings,
-                )?;
+                let used =
+                    ownership::first_used(&mut reader, known.values(), access, &mut self.warnings)?;
                 self.used_topic = used.map(|it| format!("{}: {it}", access.servers));
             }
         }

@@ -1,7 +1,11 @@
 //! Whether a topic holds records that the benchmark did not write, judged by the oldest and the
 //! newest records of some partitions. Records that cannot be read count as someone else's.
 
-use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    sync::Arc,
+};
 
 use millrace_net::client::{
     admin::Admin,
@@ -11,6 +15,7 @@ use millrace_net::client::{
     error::{ClientError, Result},
 };
 
+use super::Access;
 use crate::{
     payload::{MIN_BYTES, Stamp},
     records::STAMP_HEADER,
@@ -21,11 +26,11 @@ use crate::{
 const PARTITIONS_MAX: usize = 32;
 const RECORDS: i64 = 32;
 
-/// Describes the first of `topics` that has such records. The load has `count` topics in all.
+/// Describes the first of `topics` that has such records.
 pub fn first_used<'t>(
     admin: &mut Admin,
     topics: impl Iterator<Item = &'t TopicInfo>,
-    count: usize,
+    access: &Access<'_>,
     warnings: &mut Vec<String>,
 ) -> Result<Option<String>> {
     let is_reserved = |name: &str| format!("{name}-").starts_with(TEMPORARY_TOPIC);
@@ -37,11 +42,12 @@ pub fn first_used<'t>(
             warnings
                 .push(format!("topic {name} is empty but had records, so it may have consumers"));
         }
-        let written_max = newest.saturating_mul((topic.partitions.len() * count) as u64);
+        let written_max =
+            newest.saturating_mul((topic.partitions.len() * access.topics.len()) as u64);
         for (partition, offsets) in
             filled.iter().step_by(filled.len().div_ceil(PARTITIONS_MAX).max(1))
         {
-            let what = match is_ours(admin, (&name, *partition), offsets, written_max) {
+            let what = match is_ours(admin, (&name, *partition), offsets, (written_max, access)) {
                 Ok(true) => continue,
                 Ok(false) => "that the benchmark does not recognize as its own".to_owned(),
                 Err(error) => format!("that cannot be read ({error})"),
@@ -56,14 +62,20 @@ fn is_ours(
     admin: &mut Admin,
     place: (&Arc<str>, i32),
     &Range { start, end }: &Range<i64>,
-    written_max: u64,
+    (written_max, access): (u64, &Access<'_>),
 ) -> Result<bool> {
     let middle = start.max(end.saturating_sub(RECORDS));
     let foreign = ClientError::invalid("foreign");
     let mut read = |offsets| {
         let mut stamps = Stamps { written_max, last: BTreeMap::new() };
+        let mut short_values = BTreeSet::new();
         admin.read_records(place, offsets, IsolationLevel::ReadUncommitted, |header, record| {
-            if header.is_control() || stamps.accept(record) { Ok(()) } else { Err(foreign.clone()) }
+            let is_ours = header.is_control()
+                || plain_value(record).is_some_and(|value| {
+                    (access.sends)(value) || is_new_short_value(value, &mut short_values)
+                })
+                || stamps.accept(record);
+            if is_ours { Ok(()) } else { Err(foreign.clone()) }
         })
     };
     match read(middle..end) {
@@ -115,6 +127,24 @@ fn is_random_letters(value: &[u8]) -> bool {
         && (b'A'..=b'Z').filter(|it| value.contains(it)).count() >= 12
 }
 
+/// The value of a record that has no headers and at most a number as its key, like those of a load.
+fn plain_value<'r>(record: &RecordView<'r>) -> Option<&'r [u8]> {
+    let (mut headers, key) = (record.headers, record.key.unwrap_or_default());
+    record.value.filter(|_| headers.next().is_none() && key.iter().all(u8::is_ascii_digit))
+}
+
+/// Random letters that are too few to be judged alone. Unlike words and codes, they never repeat.
+fn is_new_short_value(value: &[u8], earlier: &mut BTreeSet<Vec<u8>>) -> bool {
+    (8..2 * MIN_BYTES).contains(&value.len())
+        && is_letters(value, value.len())
+        && earlier.insert(value.to_vec())
+}
+
+/// Whether `value` consists of `length` capital letters.
+pub(crate) fn is_letters(value: &[u8], length: usize) -> bool {
+    value.len() == length && value.iter().all(u8::is_ascii_uppercase)
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
@@ -138,5 +168,9 @@ mod tests {
         assert!(!is_stamped(|it| u128::from(it + 0x1234_5678).to_le_bytes().into()));
         assert!(!is_stamped(|_| Vec::new()));
         assert!(!is_random_letters(&b"ACGT".repeat(20)));
+        let mut earlier = BTreeSet::new();
+        let values = ["QWJXKZPLMA", "AAPL", "DELIVERED", "DELIVERED"];
+        let judged = values.map(|it| is_new_short_value(it.as_bytes(), &mut earlier));
+        assert_eq!(judged, [true, false, true, false]);
     }
 }

@@ -74,6 +74,11 @@ impl Volume {
         }
     }
 
+    /// The bytes of the loads that have a rate.
+    pub fn paced_bytes(&self) -> f64 {
+        self.bytes
+    }
+
     /// Whether only the cluster limits its rate.
     pub fn is_unbounded(&self) -> bool {
         self.saturated_s > 0.0 || self.limited_bytes > 0.0 || self.has_search

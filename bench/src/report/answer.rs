@@ -51,6 +51,7 @@ pub fn heading(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
         .iter()
         .flat_map(|run| &run.notices)
         .map(|it| element("p").with("class", "soft notice").text(format!("Notice: {it}.")));
+    let caveats = views.iter().flat_map(faults::caveats);
     heading
         .children(notices)
         .children(whole.map(invalid))
@@ -58,6 +59,7 @@ pub fn heading(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
         .children(trend::lines(runs).iter().map(|it| warning("Trend:", it)))
         .children(missed.map(|it| warning("Limit missed:", &it)))
         .children(claim)
+        .children(caveats.map(|it| element("p").with("class", "soft notice").text(it)))
 }
 
 /// The most missed limits above the answer. `junit.xml` has all.
@@ -140,6 +142,7 @@ pub fn card(view: &TargetView<'_>) -> Element {
         .with("class", format!("card {}{class}", view.tint))
         .child(element("h2").text(&view.name))
         .children(view.product().map(|it| element("p").with("class", "product").text(it)))
+        .children(view.runtime().map(|it| element("p").with("class", "soft").text(it)))
         .child(element("p").with("class", "soft").text(durability(target)))
         .children(invalid.map(|reason| warning("Invalid result:", reason)))
         .child(element("p").with("class", "large").text(large))

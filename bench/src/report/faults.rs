@@ -21,6 +21,11 @@ const MARK_PX: f64 = 2.0;
 /// cut off there, or it would flatten everything else.
 const HEADROOM: f64 = 1.5;
 
+/// The load from which a host counts as busy.
+const BUSY: f64 = 0.8;
+
+const SESSION_TIMEOUT: &str = "broker.session.timeout.ms";
+
 const COLUMNS: [&str; 9] = [
     "At",
     "Without acks",
@@ -94,6 +99,24 @@ pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
     (!gaps.is_empty()).then(|| claim.text(check))
 }
 
+/// What else than the broker has lengthened the gaps of a target, a sentence each.
+pub fn caveats(view: &TargetView<'_>) -> Vec<String> {
+    let (target, name) = (view.target, &view.name);
+    let timeout_ms = target.broker.get(SESSION_TIMEOUT).and_then(|it| it.parse::<f64>().ok());
+    let sudden = target.faults.iter().filter(|it| it.kind != FaultKind::Restart);
+    let longest_us = sudden.filter_map(gap_us).fold(0.0, f64::max);
+    let timeout = timeout_ms.filter(|ms| longest_us >= ms * 500.0).map(|ms| {
+        let timeout = units::duration(ms * 1e3);
+        format!("{name} replaces a silent leader only after its {SESSION_TIMEOUT} of {timeout}.")
+    });
+    let loads = || target.seconds.iter().filter(|it| !it.warm_up).flat_map(|it| &it.core_loads);
+    let busy = loads().sum::<f64>() / loads().count().max(1) as f64;
+    let busy = (busy >= BUSY && !target.faults.is_empty()).then(|| {
+        format!("The CPUs were {:.0} % busy with {name}, which lengthens its gaps.", busy * 100.0)
+    });
+    timeout.into_iter().chain(busy).collect()
+}
+
 /// One line for each fault of a target, for a terminal.
 pub fn lines(view: &TargetView<'_>) -> Vec<String> {
     let line = |(at, fault): (usize, &FaultFigures)| {
@@ -116,7 +139,7 @@ pub fn lines(view: &TargetView<'_>) -> Vec<String> {
             hand_back.unwrap_or_default(),
         )
     };
-    view.target.faults.iter().enumerate().map(line).collect()
+    view.target.faults.iter().enumerate().map(line).chain(caveats(view)).collect()
 }
 
 fn title(fault: &FaultFigures, target: &TargetFigures) -> String {

@@ -5,7 +5,10 @@ use super::{
     markup::{Element, element},
     units,
 };
-use crate::result::{HostUse, PRODUCT, RunFigures, TargetFigures};
+use crate::{
+    product::IO_BACKEND,
+    result::{HostUse, PRODUCT, RunFigures, TargetFigures},
+};
 
 const NOTE: &str = "CPU time and stalls are sums over the measured loads. In a stall, the host ran \
     nothing for over 1\u{a0}ms. The host's CPU time includes the kernel and all other processes.";
@@ -74,14 +77,18 @@ fn hardware(entries: &[&HostUse]) -> Element {
     let fact = |name: &str| entries.iter().find_map(|it| it.facts.get(name)).cloned();
     let small = |text: Option<String>| text.map(|it| element("small").text(it));
     let cores = fact("cores").map(|it| format!("{it} {}", if it == "1" { "CPU" } else { "CPUs" }));
-    let kind: Vec<_> =
-        [cores, fact("architecture"), fact("machine")].into_iter().flatten().collect();
+    let kind: Vec<_> = [cores, fact("architecture"), fact("machine").filter(|it| it != "unknown")]
+        .into_iter()
+        .flatten()
+        .collect();
     let kib = fact("memory").and_then(|it| it.strip_suffix(" kB")?.parse::<f64>().ok());
     let file_system = fact("file_system").and_then(|it| Some(it.split(" (").next()?.to_owned()));
     let cells = [
         cell(Some(kind.join(", "))).children(small(fact("cpu"))),
         cell(kib.map(|it| units::bytes(it * 1024.0))),
-        cell(fact("kernel")),
+        cell(fact("kernel"))
+            .children(small(fact("cpu_governor").map(|it| format!("governor: {it}"))))
+            .children(small(fact("mitigations").map(|it| format!("mitigations: {it}")))),
         cell(file_system).children(small(fact("disk"))),
     ];
     row(&entries[0].name, cells)
@@ -93,9 +100,11 @@ fn usage(entries: &[(usize, &HostUse)]) -> Element {
     let sum = |of| each(of).reduce(|sum, it| sum + it);
     let time = |of| sum(of).map(|seconds| units::duration(seconds * 1e6));
     let broker = first.facts.get(PRODUCT).map_or("a broker", String::as_str);
+    let backend = first.facts.get(IO_BACKEND).map(|it| format!(" on {it}")).unwrap_or_default();
+    let broker = format!("{broker}{backend}");
     let runs = match (first.runs_brokers, first.runs_clients) {
         (true, true) => format!("{broker} and clients"),
-        (true, false) => broker.to_owned(),
+        (true, false) => broker,
         (false, true) => "clients".to_owned(),
         (false, false) => "no broker found".to_owned(),
     };

@@ -1,6 +1,9 @@
 //! A target with the name and colour that identify it throughout a report.
 
-use crate::result::{PRODUCT, RunFigures, TargetFigures};
+use crate::{
+    product::{IO_BACKEND, JAVA, JVM_OPTIONS},
+    result::{PRODUCT, RunFigures, TargetFigures},
+};
 
 /// Classes of the style sheet that carry the colours, which stay apart for colour-blind eyes.
 pub const TINTS: [&str; 6] = ["c0", "c1", "c2", "c3", "c4", "c5"];
@@ -63,6 +66,19 @@ impl<'r> TargetView<'r> {
     /// The broker's product and version, if they are known.
     pub fn product(&self) -> Option<&'r str> {
         self.target.broker.get(PRODUCT).map(String::as_str)
+    }
+
+    /// The broker's I/O backend, or its Java version and heap, if they are known.
+    pub fn runtime(&self) -> Option<String> {
+        let fact = |name| self.target.broker.get(name);
+        let options = fact(JVM_OPTIONS).into_iter().flat_map(|it| it.split(' '));
+        let heap = options.filter_map(|it| it.strip_prefix("-Xmx")).next_back();
+        let parts = [
+            fact(IO_BACKEND).map(|it| format!("on {it}")),
+            fact(JAVA).map(|it| format!("on Java {it}")),
+            heap.map(|it| format!("with a heap of {it}")),
+        ];
+        parts.into_iter().flatten().reduce(|text, part| format!("{text} {part}"))
     }
 
     /// Its name in lines of at most `letters`.

@@ -3,7 +3,10 @@
 use super::*;
 use crate::{
     advice::tests::{explored, plausible},
-    result::{HostFigures, Latency, Preference, RunFigures, TargetFigures},
+    result::{
+        FaultFigures, Gap, HostFigures, Latency, Preference, RunFigures, SecondFigures,
+        TargetFigures,
+    },
 };
 
 #[test]
@@ -41,4 +44,23 @@ fn the_host_is_blamed_only_for_a_tail_that_its_stalls_reach() {
     };
     assert!(blame(6e3).is_some_and(|it| it.starts_with("stalls of the host explain the tail")));
     assert_eq!([blame(3e3), blame(0.0)], [None, None]);
+}
+
+#[test]
+fn a_session_timeout_and_full_cpus_are_named_beside_a_long_gap() {
+    let outputs = |length_us, load| {
+        let longest_gap = Some(Gap { length_us, ..Gap::default() });
+        let target = TargetFigures {
+            name: "kafka-3".to_owned(),
+            valid: true,
+            broker: [("broker.session.timeout.ms".to_owned(), "9000".to_owned())].into(),
+            faults: vec![FaultFigures { longest_gap, ..FaultFigures::default() }],
+            seconds: vec![SecondFigures { core_loads: vec![load], ..SecondFigures::default() }; 3],
+            ..TargetFigures::default()
+        };
+        let run = RunFigures { valid: true, targets: vec![target], ..RunFigures::default() };
+        let texts = [render_summary(&run), render_html(&[run])];
+        texts.map(|it| [it.contains("broker.session.timeout.ms of 9"), it.contains("97 % busy")])
+    };
+    assert_eq!([outputs(11e6, 0.97), outputs(172e3, 0.3)], [[[true; 2]; 2], [[false; 2]; 2]]);
 }

@@ -21,7 +21,10 @@ use serde::{
     de::{DeserializeOwned, IgnoredAny},
 };
 
-use super::measurement::Measurement;
+use super::{
+    conditions::{self, Conditions},
+    measurement::Measurement,
+};
 use crate::{
     hosts::VERSION,
     result::Lineup,
@@ -31,6 +34,7 @@ use crate::{
 
 const FOLDER: &str = "saved-loads";
 const SETUP: &str = "setup";
+const CONDITIONS: &str = "setup-conditions";
 const EXTENSION: &str = "saved";
 
 /// The saved loads in the directory of a result.
@@ -41,6 +45,9 @@ pub struct Campaign {
     setup: BTreeMap<String, String>,
     /// Whether the folder belongs to this run. An earlier run's files stay until the first save.
     is_claimed: bool,
+    /// The conditions of the loads before the run was resumed, and those of all loads.
+    earlier_conditions: Conditions,
+    conditions: Conditions,
     /// How often each kind of load has come up, by its checksum.
     counts: BTreeMap<u32, u32>,
     targets: usize,
@@ -73,6 +80,8 @@ impl Campaign {
             folder: out.join(FOLDER),
             setup: setup.map(|(name, value)| (name.to_owned(), value)).into(),
             is_claimed: false,
+            earlier_conditions: Conditions::new(),
+            conditions: Conditions::new(),
             counts: BTreeMap::new(),
             targets: targets.len(),
             finished: Vec::new(),
@@ -108,6 +117,8 @@ impl Campaign {
             )));
         }
         self.is_claimed = true;
+        self.earlier_conditions = self.read(CONDITIONS).unwrap_or_default();
+        self.conditions = self.earlier_conditions.clone();
         let mut by_target: BTreeMap<String, Vec<Workload>> = BTreeMap::new();
         for (target, load) in self.files().filter_map(|it| self.read_key(&it)) {
             by_target.entry(target).or_default().push(load);
@@ -151,11 +162,25 @@ impl Campaign {
         Some(load)
     }
 
+    /// Notes the conditions of a new load. Fails if the saved loads had others.
+    pub(super) fn check(&mut self, now: Conditions) -> Result<()> {
+        if let Some(change) = conditions::change(&self.earlier_conditions, &now) {
+            return Err(ClientError::invalid(format!(
+                "--resume: the saved loads ran under other conditions ({}); restore them, or omit \
+                 --resume to discard the loads",
+                escape_controls(&change)
+            )));
+        }
+        self.conditions.extend(now);
+        Ok(())
+    }
+
     /// Saves `load`. A failure does not stop the run.
     pub(super) fn save(&mut self, slot: &Slot, load: &mut Measurement) {
         let settings = [&mut load.handed.settings, &mut load.broker, &mut load.topic.facts];
         settings.into_iter().flatten().for_each(|(name, it)| *it = shown_value(name, it));
-        match self.claim().and_then(|()| self.write(&slot.name, &(&slot.key, &*load))) {
+        let claimed = self.claim().and_then(|()| self.write(CONDITIONS, &self.conditions));
+        match claimed.and_then(|()| self.write(&slot.name, &(&slot.key, &*load))) {
             Ok(()) => self.saved += 1,
             Err(error) => self.failure = Some(format!("cannot save a load for --resume: {error}")),
         }

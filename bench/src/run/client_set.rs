@@ -31,6 +31,7 @@ use super::{
 };
 use crate::{
     accounting::process::Usage,
+    broker,
     delivery::Ledger,
     hosts::Host,
     latency::Distribution,
@@ -63,6 +64,14 @@ pub trait ClientSet {
     /// How its clock stands to ours, where it has another.
     fn clock(&self) -> Option<WorkerClock> {
         None
+    }
+    /// How far the correction of its clock may have been off in the latest load.
+    fn clock_error(&self) -> Duration {
+        Duration::ZERO
+    }
+    /// The round trip from its clients to the first of `servers`.
+    fn round_trip_to(&self, servers: &str) -> Option<Duration> {
+        broker::round_trip(servers)
     }
     /// Its worker, if it is in another process.
     fn host(&self) -> Option<Arc<Host>> {

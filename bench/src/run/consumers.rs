@@ -28,6 +28,8 @@ pub struct Read {
     /// The same by the second in which they were due, in a load with events or faults.
     #[serde(default)]
     pub latency_by_second: BTreeMap<u64, Sketch>,
+    /// The records that seemed to arrive before they were due. Their latency counts as zero.
+    pub early: u64,
     /// Which records.
     pub received: Received,
     /// The records in the topic that the subscription has not reached.
@@ -98,6 +100,7 @@ impl Read {
         if counts && scenario.consumers > 0 && !scenario.has_backlog() {
             let latency = delivered.saturating_sub(stamp.due);
             self.latency.record(latency);
+            self.early += u64::from(delivered < stamp.due);
             if !scenario.faults.is_empty() {
                 self.latency_by_second.entry(stamp.due.as_secs()).or_default().record(latency);
             }
@@ -118,6 +121,11 @@ impl Read {
         true
     }
 
+    /// Keeps which records arrived, but not when.
+    pub fn drop_latencies(&mut self) {
+        (self.latency, self.latency_by_second, self.partitions, self.moments) = Default::default();
+    }
+
     /// Adds what another reader of the same subscription got.
     pub fn add(&mut self, other: Self) {
         self.latency.add(&other.latency);
@@ -126,6 +134,7 @@ impl Read {
         }
         self.received.merge(&other.received);
         self.bytes += other.bytes;
+        self.early += other.early;
         self.during_load += other.during_load;
         for (at, totals) in other.partitions.into_iter().enumerate() {
             add_to_partition(&mut self.partitions, at, totals);

@@ -10,7 +10,7 @@ use std::{
 
 use millrace_net::client::murmur2::murmur2;
 
-use super::{capacity, measurement::Measurement, read_back, summary, verdict};
+use super::{capacity, clock_error, measurement::Measurement, read_back, summary, verdict};
 use crate::{
     latency::{Distribution, Interval, write_log},
     product, report,
@@ -84,6 +84,10 @@ impl Recorded {
             );
         }
         notices.extend(loads.first().into_iter().flat_map(|it| it.notices.clone()));
+        if loads.iter().any(|load| load.is_end_to_end_withheld) {
+            notices.push(clock_error::WITHHELD.to_owned());
+        }
+        notices.extend(loads.iter().find_map(|load| product::epoll_notice(&load.broker)));
         notices.extend(loads.iter().find_map(|it| verdict::unread(it, &verdict::fate(it))));
         if loads.iter().any(|load| load.loss.is_some()) {
             notices.push(

@@ -16,8 +16,8 @@ use super::{
     backlog::Counters,
     job::{Clock, Job},
     observer::{BrokerPlace, Found, Observer},
+    request::Request,
     stalls::Stalls,
-    worker::Request,
 };
 use crate::{
     accounting::{
@@ -26,6 +26,7 @@ use crate::{
     },
     broker,
     hosts::Host,
+    product::{self, IO_BACKEND, JAVA, JVM_OPTIONS},
     result::{HostUse, PRODUCT},
     security,
     target::Target,
@@ -41,6 +42,12 @@ pub struct HostLoad {
     /// The first sample after the warm-up, and the last one.
     samples: Option<(Sample, Sample)>,
     stalls: Stalls,
+}
+
+impl HostLoad {
+    pub fn facts(&self) -> &BTreeMap<String, String> {
+        &self.facts
+    }
 }
 
 /// Watches the hosts of one load.
@@ -193,15 +200,22 @@ fn brokers(job: &Job, target: &Target, is_alone: bool) -> Result<Vec<BrokerPlace
     Ok(places)
 }
 
-/// The facts of a target that only the first of its brokers' hosts can know.
+/// The facts of a target that only its brokers' hosts can know. All but the I/O backend are those
+/// of the first.
 pub fn broker_facts(hosts: &[HostLoad]) -> impl Iterator<Item = (String, String)> {
     let names = [
         (PRODUCT, PRODUCT),
         ("file_system", "file system of log directory 1"),
         ("disk", "disk of log directory 1"),
+        (JAVA, JAVA),
+        (JVM_OPTIONS, JVM_OPTIONS),
     ];
-    let first = hosts.iter().find(|it| it.runs_brokers);
-    names.into_iter().filter_map(move |it| Some((it.1.to_owned(), first?.facts.get(it.0)?.clone())))
+    let mut brokers = hosts.iter().filter(|it| it.runs_brokers);
+    let backends = brokers.clone().filter_map(|it| it.facts.get(IO_BACKEND).map(String::as_str));
+    let (backends, first) = (product::listed_backends(backends), brokers.next());
+    let fact =
+        move |(from, to): (&str, &str)| Some((to.to_owned(), first?.facts.get(from)?.clone()));
+    names.into_iter().filter_map(fact).chain(backends)
 }
 
 /// The figures of each host over the loads of a target.

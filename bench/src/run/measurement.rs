@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::atomic::{AtomicBool, Ordering},
     thread,
     time::{Duration, Instant, SystemTime},
 };
@@ -16,7 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     backlog::BacklogRead,
-    client_set::{ClientSet, Status},
+    client_set::{Checkpoint, ClientSet, Status},
+    clock_error,
     consumers::Read,
     events::{self, Occurrence, Schedule},
     faults::FaultLog,
@@ -27,15 +27,16 @@ use super::{
     producers::Handed,
     read_back::BatchSample,
     stalls::Stalls,
-    timer::Timer,
     unread,
+    watch::{DRAIN_LIMIT, POLL_INTERVAL, Sampler, status, watch, watch_with_events},
 };
 pub(crate) use crate::hosts::interrupted;
 use crate::{
-    accounting::{Sample, Spent, process::Usage, prometheus::Metrics},
+    accounting::{Sample, Spent, prometheus::Metrics},
     broker,
     cleanup::{Cleaner, Temporaries},
     delivery::Ledger,
+    product,
     recording::Acknowledgements,
     scenario::{Timetable, Workload},
     security,
@@ -46,19 +47,12 @@ use crate::{
 /// The delay before the load starts, per client set that must be notified.
 const LEAD: Duration = Duration::from_millis(100);
 
-/// The polling interval near the end of a load.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
 /// If no record arrives for this long, the remaining records are looked up in the topic.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Without `acks=all`, a slow follower hides acknowledged records from all readers until it leaves
 /// the ISR. That takes up to 1.5 times the default `replica.lag.time.max.ms`.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(45);
-
-/// After a signal, the producers and then the consumers get this long to finish. Together that is
-/// less than the ten seconds after which a container is killed.
-const DRAIN_LIMIT: Duration = Duration::from_secs(3);
 
 /// What was seen of one load, before any figure is made of it.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -94,7 +88,9 @@ pub struct Measurement {
     pub broker: BTreeMap<String, String>,
     /// The CPUs that the brokers may use, if they run on this host.
     pub broker_cpus: BTreeSet<usize>,
-    /// To the broker's host and back.
+    /// Whether the end-to-end latencies were dropped, because the clocks' error swamps them.
+    pub is_end_to_end_withheld: bool,
+    /// From the clients to the broker's host and back.
     pub round_trip: Option<Duration>,
     /// Whether this host's disks were idle before the load; `None` if nothing measured uses them.
     pub disk_was_idle: Option<bool>,
@@ -139,6 +135,16 @@ impl Measurement {
         cores.filter(|it| is_brokers(it.0)).map(|it| it.1).collect()
     }
 
+    /// What the workers' `checkpoints` say of a load whose leader was lost, if anything.
+    pub fn lost(checkpoints: Vec<Checkpoint>, loss: String, scenario: &Workload) -> Option<Self> {
+        let mut seen = Self::default();
+        for results in checkpoints.into_iter().map(Checkpoint::into_results) {
+            seen.handed.add(results.handed);
+            seen.acks.add(results.acks);
+        }
+        (seen.handed.counted > 0).then(|| seen.after_loss(loss, scenario))
+    }
+
     /// Ends the load at its last known acknowledgement, which may be long before the loss was seen.
     fn after_loss(mut self, loss: String, scenario: &Workload) -> Self {
         let end = self.acks.last.max(scenario.warmup());
@@ -170,12 +176,29 @@ impl Measurement {
 /// to go on.
 pub type Told<'t> = &'t mut dyn FnMut(Duration, u64) -> bool;
 
-/// Has `client_sets` put the load on `target`.
+/// Has `client_sets` put the load on `target`. If that `may_be_small`, the topics get no more
+/// replicas than it has brokers.
 ///
 /// # Errors
 /// When the target cannot be reached or refuses the topic, or a worker fails. What else goes wrong
 /// is in what returns.
 pub fn measure(
+    (scenario, samples): (&Workload, &[Vec<u8>]),
+    (target, may_be_small): (&Target, bool),
+    cleaner: &mut Cleaner,
+    client_sets: &mut [Box<dyn ClientSet>],
+    told: Told<'_>,
+) -> Result<Measurement> {
+    let fitted =
+        may_be_small.then(|| events::fit_replicas(scenario, &target.servers)).transpose()?;
+    let scenario = fitted.as_ref().unwrap_or(scenario);
+    let mut load = measure_on_topics(scenario, samples, target, cleaner, client_sets, told)?;
+    clock_error::withhold_if_swamped(&mut load, client_sets.iter().map(|it| it.clock_error()));
+    Ok(load)
+}
+
+/// Creates the topics, runs the load and deletes them.
+fn measure_on_topics(
     scenario: &Workload,
     samples: &[Vec<u8>],
     target: &Target,
@@ -185,8 +208,9 @@ pub fn measure(
 ) -> Result<Measurement> {
     let security = scenario.producer_security().build()?;
     let mut admin = security::admin(&target.servers, &security)?;
-    let broker = broker::facts(&mut admin, target.broker_pids().first().copied())?;
-    let round_trip = broker::round_trip(&target.servers);
+    let mut broker = broker::facts(&mut admin, target.broker_pids().first().copied())?;
+    broker.extend(product::runtime(&target.broker_pids()));
+    let round_trip = client_sets.first().and_then(|it| it.round_trip_to(&target.servers));
     check_replication(scenario, &mut admin)?;
     let prefix = cleaner.prefix(scenario, &target.servers);
     let names = topic::names(&prefix, scenario.topics);
@@ -247,6 +271,13 @@ fn temporaries(
     Temporaries::new(load, &target.servers, &topics, groups)
 }
 
+/// Deletes the temporary topics of `load`, whose names start with `prefix`.
+pub fn delete_topics(load: &Workload, servers: &str, prefix: &str) -> Result<()> {
+    let names = topic::names(prefix, load.topics);
+    let topics = [events::topics(load, &names[0]), names].concat();
+    Temporaries::new(load, servers, &topics, Vec::new()).delete()
+}
+
 /// Adds what the broker has stored of `job` to its `load`, and deletes its groups.
 fn conclude(
     admin: &mut Admin,
@@ -266,7 +297,7 @@ fn conclude(
 }
 
 /// Names the topics that a failed load could not delete. Callers compare with [`interrupted`].
-fn with_leftover(error: ClientError, prefix: &str) -> ClientError {
+pub fn with_leftover(error: ClientError, prefix: &str) -> ClientError {
     if error == interrupted() {
         return error;
     }
@@ -403,84 +434,6 @@ fn gather(
     Ok(seen)
 }
 
-/// Takes the sample of a time since the start, given what the clients have used.
-type Sampler<'s> = &'s mut dyn FnMut(Duration, Usage) -> Sample;
-
-/// The samples of a load, and when a signal stopped its producers.
-type Watched = (Vec<Sample>, Option<Duration>);
-
-/// As [`watch`], while another thread carries out the `schedule` of `job`.
-fn watch_with_events(
-    job: &Job,
-    client_sets: &mut [Box<dyn ClientSet>],
-    (clock, schedule, sample): (Clock, &Schedule<'_>, Sampler<'_>),
-    told: Told<'_>,
-) -> Result<(Watched, FaultLog, Vec<Occurrence>)> {
-    let is_cancelled = AtomicBool::new(false);
-    thread::scope(|scope| {
-        let events = scope.spawn(|| schedule.run(Timer::new(clock, &is_cancelled)));
-        let is_injecting = || !events.is_finished();
-        let watched = watch(&job.scenario, client_sets, (clock, sample), &is_injecting, told);
-        is_cancelled.store(true, Ordering::Relaxed);
-        let panicked = |_| ClientError::invalid("the thread that injects faults has panicked");
-        let ((mut log, events), watched) = (events.join().map_err(panicked)?, watched?);
-        log.failure = log.failure.filter(|_| watched.1.is_none());
-        Ok((watched, log, events))
-    })
-}
-
-/// Takes a sample at each full second, and one when the last record and the last fault are over.
-fn watch(
-    scenario: &Workload,
-    client_sets: &mut [Box<dyn ClientSet>],
-    (clock, sample): (Clock, Sampler<'_>),
-    is_injecting: &dyn Fn() -> bool,
-    told: Told<'_>,
-) -> Result<Watched> {
-    let (mut samples, mut acknowledged) = (Vec::new(), 0);
-    loop {
-        let second = Duration::from_secs(samples.len() as u64);
-        if scenario.consumers > 0 && clock.now().as_secs() >= scenario.consumer_delay_s {
-            client_sets.iter_mut().try_for_each(|client_set| client_set.read())?;
-        }
-        clock.sleep_until(second.min(scenario.end().max(clock.now()) + POLL_INTERVAL));
-        let (status, now) = (status(client_sets)?, clock.now());
-        let may_end = now >= scenario.end() || scenario.is_shaped();
-        let is_over = !status.is_producing && may_end && !is_injecting();
-        if now >= second || is_over {
-            samples.push(sample(now, status.usage));
-        }
-        if is_over {
-            return Ok((samples, None));
-        }
-        if now >= second {
-            if !told(second, status.acknowledged.saturating_sub(acknowledged)) {
-                if second <= scenario.warmup() {
-                    return Err(interrupted());
-                }
-                let cut_at = clock.now();
-                let usage = drain(client_sets)?;
-                samples.push(sample(clock.now(), usage));
-                return Ok((samples, Some(cut_at)));
-            }
-            acknowledged = status.acknowledged;
-        }
-    }
-}
-
-/// Stops the producers and waits for their last records. Returns what the clients have used.
-fn drain(client_sets: &mut [Box<dyn ClientSet>]) -> Result<Usage> {
-    client_sets.iter_mut().try_for_each(|client_set| client_set.stop())?;
-    let deadline = Instant::now() + DRAIN_LIMIT;
-    loop {
-        let status = status(client_sets)?;
-        if !status.is_producing || Instant::now() >= deadline {
-            return Ok(status.usage);
-        }
-        thread::sleep(POLL_INTERVAL);
-    }
-}
-
 /// Waits until each subscription has got all that was acknowledged, or they get no more. After a
 /// signal it waits only briefly, and notes that in `seen`.
 fn await_readers(
@@ -519,18 +472,4 @@ fn await_readers(
         thread::sleep(POLL_INTERVAL);
     }
     Ok(())
-}
-
-fn status(client_sets: &mut [Box<dyn ClientSet>]) -> Result<Status> {
-    client_sets.iter_mut().try_fold(Status::default(), |all, client_set| {
-        let one = client_set.status()?;
-        Ok(Status {
-            is_producing: all.is_producing || one.is_producing,
-            is_reading: all.is_reading || one.is_reading,
-            has_failed_reader: all.has_failed_reader || one.has_failed_reader,
-            acknowledged: all.acknowledged + one.acknowledged,
-            delivered: all.delivered + one.delivered,
-            usage: all.usage + one.usage,
-        })
-    })
 }

@@ -10,6 +10,9 @@ mod campaign;
 mod capacity;
 mod client_set;
 mod clock_anchor;
+mod clock_error;
+mod cluster;
+mod conditions;
 mod consumers;
 mod driver;
 mod events;
@@ -22,6 +25,7 @@ mod idle;
 mod job;
 mod knee;
 mod layout;
+mod leader;
 mod measurement;
 mod note;
 mod observer;
@@ -30,6 +34,7 @@ mod preheat;
 mod producers;
 mod read_back;
 mod remote;
+mod request;
 pub mod self_test;
 mod stalls;
 mod summary;
@@ -38,6 +43,7 @@ mod timer;
 mod tune;
 mod unread;
 mod verdict;
+mod watch;
 mod worker;
 
 use std::{
@@ -53,6 +59,7 @@ pub(crate) use files::{Log, file_name, write_files};
 pub use floor::FloorWriter;
 use idle::Disks;
 pub use knee::check_search;
+use leader::{LeadRequest, Leader};
 use measurement::Measurement;
 pub(crate) use measurement::interrupted;
 use millrace_net::client::{
@@ -62,9 +69,9 @@ use millrace_net::client::{
 };
 pub use preflight::{PlannedLoads, build_drivers};
 use remote::Remote;
+use request::Request;
 use sustain::Measured;
 pub use tune::plan_tuning;
-use worker::Request;
 pub use worker::{serve, serve_secured, serve_stdio};
 
 pub use crate::records::Samples;
@@ -124,6 +131,8 @@ pub struct Runner<'r> {
     lineup: &'r Lineup,
     targets: &'r [Target],
     client_sets: Vec<Box<dyn ClientSet>>,
+    /// The worker that leads the loads, unless this process does.
+    leader: Option<Leader>,
     on_progress: ProgressCallback<'r>,
     /// Length of the loads that have not begun, where it is known.
     planned: Option<Duration>,
@@ -164,6 +173,7 @@ impl<'r> Runner<'r> {
             lineup,
             targets,
             client_sets,
+            leader: None,
             on_progress,
             planned: None,
             disks,
@@ -204,7 +214,7 @@ impl<'r> Runner<'r> {
             self.client_sets.retain(|it| it.host().is_some());
             self.client_sets.push(Box::new(Remote::new(host.clone(), hosts.worker_servers())));
         }
-        self
+        Self { leader: Leader::of(hosts), ..self }
     }
 
     /// Saves each finished load in `campaign`, and skips the loads that it has already.
@@ -223,7 +233,8 @@ impl<'r> Runner<'r> {
     #[must_use]
     pub fn loss(&self) -> Option<String> {
         let brokers = self.targets.iter().flat_map(Target::hosts).cloned();
-        self.client_sets.iter().filter_map(|it| it.host()).chain(brokers).find_map(|it| it.loss())
+        let mut hosts = self.client_sets.iter().filter_map(|it| it.host()).chain(brokers);
+        hosts.find_map(|it| it.loss()).or_else(|| self.leader.as_ref()?.loss())
     }
 
     /// The turns of one repetition: one for each target, then the floor's.
@@ -327,7 +338,7 @@ impl<'r> Runner<'r> {
         }
         self.disks =
             Disks::of(self.targets, scenario, self.floor.as_ref().map(FloorWriter::directory))?;
-        let mut host = host::facts();
+        let mut host = self.host_facts()?;
         self.place_clients(&mut host)?;
         self.preheat(scenario.points()?)?;
         let manifest = Manifest {
@@ -342,6 +353,24 @@ impl<'r> Runner<'r> {
         };
         let (scenario, rest) = (scenario.name.clone(), RunFigures::default());
         Ok(Recorded::new(RunFigures { version: VERSION, valid: true, scenario, manifest, ..rest }))
+    }
+
+    /// The facts of the host that leads the loads.
+    fn host_facts(&self) -> Result<BTreeMap<String, String>> {
+        let Some(leader) = &self.leader else { return Ok(host::facts()) };
+        let mut facts: BTreeMap<String, String> = leader.call(LeadRequest::Facts)?;
+        facts.insert("led_from".to_owned(), leader.name().to_owned());
+        Ok(facts)
+    }
+
+    /// Whether the target `at` would create a topic with `count` replicas.
+    fn accepts_replicas(&self, load: &Workload, at: usize, count: i16) -> Result<bool> {
+        let servers = &self.targets[at].servers;
+        let Some(leader) = &self.leader else {
+            return cluster::accepts_replicas(load, servers, count);
+        };
+        let load = Box::new(request::without_credentials(load));
+        leader.call(LeadRequest::AcceptsReplicas(load, leader.servers(servers), count))
     }
 
     /// Keeps this thread, and so all clients, off the CPUs that the brokers have for themselves.
@@ -389,6 +418,9 @@ impl<'r> Runner<'r> {
         let load = self.put_load(scenario, at);
         let mut load = load.map_err(|it| if self.loss().is_some() { interrupted() } else { it })?;
         load.broker.extend(host_watch::broker_facts(&load.hosts));
+        if let Some(campaign) = self.campaign.as_mut().filter(|_| load.loss.is_none()) {
+            campaign.check(conditions::of(&self.targets[at], scenario, &load))?;
+        }
         // A load whose clients failed is repeated, because the same outage may have ended the run.
         self.is_complete = load.is_whole() && load.acks.first_error.is_none();
         if let Some((campaign, slot)) = self.campaign.as_mut().zip(slot)
@@ -417,19 +449,19 @@ impl<'r> Runner<'r> {
     fn put_load(&mut self, scenario: &Workload, at: usize) -> Result<Measurement> {
         let target = &self.targets[at];
         let mut told = self.begin_turn(&target.name, scenario);
-        let disk_was_idle = self.await_idle_disks(scenario, target, &|| told(Duration::ZERO, 0))?;
+        let go_on = || told(Duration::ZERO, 0);
+        let mut others = self.targets.iter().enumerate().filter(|it| it.0 != at);
+        others.try_for_each(|(_, other)| other.release_memory(&go_on))?;
+        let disk_was_idle = self.await_idle_disks(scenario, target, &go_on)?;
         let samples = self.samples.values(scenario, "")?;
         // A started cluster that lacks a node is broken, not small.
         let may_be_small = self.has_activities && !target.nodes().is_ok_and(|it| it.count() > 1);
-        let fitted = may_be_small.then(|| events::fit_replicas(scenario, &target.servers));
-        let load = measurement::measure(
-            fitted.transpose()?.as_ref().unwrap_or(scenario),
-            samples,
-            target,
-            &mut self.cleaner,
-            &mut self.client_sets,
-            &mut told,
-        )?;
+        let (load, place) = ((scenario, samples), (target, may_be_small));
+        let Self { leader, cleaner, client_sets, .. } = self;
+        let load = match leader {
+            Some(leader) => leader.measure(load, place, &mut told),
+            None => measurement::measure(load, place, cleaner, client_sets, &mut told),
+        }?;
         self.disks.note(scenario, &load);
         self.cut_at = load.cut_at;
         Ok(Measurement { disk_was_idle, ..load })
@@ -478,8 +510,8 @@ impl<'r> Runner<'r> {
         found.result.notices.extend(preheat::notice(&self.preheats));
         found.result.notices.extend_from_slice(self.samples.notices());
         found.result.notices.extend(self.campaign.iter().flat_map(|it| it.notices()));
-        found.result.manifest.clocks =
-            self.client_sets.iter().filter_map(|client_set| client_set.clock()).collect();
+        let own_clocks = || self.client_sets.iter().filter_map(|it| it.clock()).collect();
+        found.result.manifest.clocks = self.leader.as_ref().map_or_else(own_clocks, Leader::clocks);
         found.result.hide_secrets();
         found
     }

@@ -21,8 +21,17 @@ use crate::{
 };
 
 /// The facts of a host that a result repeats for each target.
-const FACTS: [&str; 7] =
-    ["architecture", "cgroup_cpu_max", "cores", "cpu", "kernel", "machine", "memory"];
+const FACTS: [&str; 9] = [
+    "architecture",
+    "cgroup_cpu_max",
+    "cores",
+    "cpu",
+    "cpu_governor",
+    "kernel",
+    "machine",
+    "memory",
+    "mitigations",
+];
 
 /// A broker, as the cluster describes it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -65,6 +74,7 @@ impl Found {
             ("file_system", directory.and_then(|it| host::file_system(pid, it))),
         ];
         facts.extend(more.into_iter().filter_map(|(name, it)| Some((name.to_owned(), it?))));
+        facts.extend(product::runtime(&self.pids));
         facts
     }
 }

@@ -1,20 +1,22 @@
 //! The checks before the loads of a scenario.
 
-use std::collections::BTreeSet;
-
 use millrace_net::client::error::Result;
 
 use super::{
-    Campaign, Samples, driver,
+    Campaign, Samples,
+    cluster::ClusterCheck,
+    driver,
+    leader::{LeadRequest, Leader},
     preheat::{JAVA_STEPS, STEP_S},
+    request::without_credentials,
     tune::{real_client_check, tuning_loads},
 };
 use crate::{
-    payload::new_run,
-    preflight::{Access, Preflight, Volume},
+    accounting::prometheus::Endpoint,
+    hosts::Hosts,
+    preflight::{Preflight, Volume},
     result::{Lineup, Question},
     scenario::{Driver, Mode, Workload},
-    topic::{self, TEMPORARY_TOPIC},
 };
 
 /// Builds the drivers of `scenario`, so that a failure is known before any broker starts. An
@@ -79,6 +81,39 @@ impl PlannedLoads {
         samples: &Samples,
         campaign: &Campaign,
     ) -> Result<Preflight> {
+        self.cluster_check(lineup, samples, campaign)?.run()
+    }
+
+    /// As [`PlannedLoads::check`], from the leader of `hosts` if they have one. If only this machine
+    /// passes the check, it becomes the leader.
+    ///
+    /// # Errors
+    /// As [`PlannedLoads::check`].
+    pub fn check_from(
+        &self,
+        hosts: &mut Hosts,
+        lineup: &Lineup,
+        samples: &Samples,
+        campaign: &Campaign,
+    ) -> Result<Preflight> {
+        let here = self.cluster_check(lineup, samples, campaign)?;
+        let Some(leader) = Leader::of(hosts) else { return here.run() };
+        let mut inside = here.clone().with_loads(|load| Ok(without_credentials(load)))?;
+        inside.addresses.iter_mut().for_each(|it| *it = leader.servers(it));
+        inside.metrics = Endpoint::of(lineup);
+        leader.call(LeadRequest::Check(inside)).or_else(|error| {
+            let found = here.run().map_err(|_| error.clone())?;
+            hosts.lead_here_because(&error);
+            Ok(found)
+        })
+    }
+
+    fn cluster_check(
+        &self,
+        lineup: &Lineup,
+        samples: &Samples,
+        campaign: &Campaign,
+    ) -> Result<ClusterCheck> {
         let (volume, addresses) = (self.volume(lineup, samples, campaign)?, lineup.addresses());
         let place = match &addresses[..] {
             _ if lineup.targets.len() > 1 => "each target",
@@ -88,31 +123,9 @@ impl PlannedLoads {
         let mut found = Preflight::new(&volume, place);
         let has_events = self.0.iter().any(|it| it.0.has_activities());
         found.saturates = (volume.is_unbounded() || has_events) && !addresses.is_empty();
-        let has_groups = self.0.iter().any(|(it, _)| it.joins_groups() || it.is_queue());
-        let mut checked = BTreeSet::new();
-        for (load, _) in self.0.iter().filter(|(it, _)| checked.insert((&it.topic, it.topics))) {
-            let is_temporary = load.topic.is_empty();
-            let topics = &match is_temporary {
-                true => vec![format!("{TEMPORARY_TOPIC}{:08x}", new_run())],
-                false => topic::names(&load.topic, load.topics),
-            };
-            for servers in &addresses {
-                let (admin, reader) =
-                    (&load.producer_security().build()?, &load.consumer_security().build()?);
-                let [writer, reader] =
-                    [admin, reader].map(|it| lineup.workers.is_empty().then_some(it));
-                found.check(&Access {
-                    servers,
-                    topics,
-                    is_temporary,
-                    admin,
-                    writer,
-                    reader,
-                    has_groups,
-                })?;
-            }
-        }
-        Ok(found)
+        let loads = self.0.iter().map(|it| it.0.clone()).collect();
+        let knows_clients = lineup.workers.is_empty();
+        Ok(ClusterCheck { found, loads, addresses, knows_clients, metrics: None })
     }
 
     fn volume(&self, lineup: &Lineup, samples: &Samples, campaign: &Campaign) -> Result<Volume> {

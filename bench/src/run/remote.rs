@@ -2,10 +2,9 @@
 //!
 //! The runner reads the worker's clock many times, and the fastest exchange bounds the offset to
 //! half its round trip (Cristian, 1989). If a worker is lost during a load, its last checkpoint
-//! stands in for its results. Of the security settings, only the protocol is sent.
+//! stands in for its results.
 
 use std::{
-    io,
     net::TcpStream,
     sync::Arc,
     time::{Duration, Instant},
@@ -19,20 +18,21 @@ use super::{
     clock_anchor::ClockAnchor,
     driver,
     job::{Job, SetPosition},
-    worker::{Greeting, Request, without_credentials},
+    request::{Request, without_credentials},
 };
 use crate::{
     cache,
-    hosts::{Host, VERSION, pipe::RUNNER_SILENCE_MAX},
+    hosts::{Host, greeting},
     latency::microseconds,
     result::WorkerClock,
+    scenario::Workload,
 };
 
 /// Readings of a worker's clock, before a load and after it, and the time for them on a slow link.
 const READINGS: usize = 32;
 const READINGS_TIME: Duration = Duration::from_millis(300);
 
-const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A worker that runs clients.
 pub(super) struct Remote {
@@ -42,6 +42,8 @@ pub(super) struct Remote {
     /// Its clock as read before the load, and how far that reading may be off.
     reading: (ClockAnchor, Duration),
     clock: WorkerClock,
+    /// How far the correction of its clock may have been off in the current load.
+    clock_error: Duration,
     /// The last that is known of the current load.
     status: Status,
     checkpoint: Checkpoint,
@@ -56,6 +58,7 @@ impl Remote {
             host,
             servers,
             reading: (ClockAnchor::wall(), Duration::ZERO),
+            clock_error: Duration::ZERO,
             status: Status::default(),
             checkpoint: Checkpoint::default(),
             next_checkpoint: Instant::now(),
@@ -65,18 +68,12 @@ impl Remote {
 
     /// Greets the worker at `address`; fails when there is none, or it refuses.
     pub fn connect(address: &str, secret: &str) -> Result<Self> {
-        let mut greeting = TcpStream::connect(address).and_then(Greeting::new).map_err(|error| {
+        let socket = TcpStream::connect(address).map_err(|error| {
             ClientError::invalid(format!(
                 "cannot connect to worker {address}: {error}; start `millrace bench worker` there"
             ))
         })?;
-        let name = format!("worker {address}");
-        let failed = |error: io::Error| ClientError::from_io(&name, &error);
-        let response: std::result::Result<(), String> =
-            greeting.send(&(VERSION, secret)).and_then(|()| greeting.receive()).map_err(failed)?;
-        let refusal = format!("{name} refused millrace {VERSION}");
-        response.map_err(|reason| ClientError::invalid(reason).during(&refusal))?;
-        let pipe = greeting.into_pipe(RUNNER_SILENCE_MAX).map_err(failed)?;
+        let pipe = greeting::call(socket, &format!("worker {address}"), secret)?;
         Ok(Self::new(Arc::new(Host::new(address, pipe)), None))
     }
 
@@ -103,23 +100,24 @@ impl Remote {
         self.clock.offset_us =
             reading.ns.saturating_sub(ClockAnchor::wall().ns_at(reading.at)) as f64 / 1e3;
         self.clock.error_us = self.clock.error_us.max(microseconds(error));
+        self.clock_error = self.clock_error.max(error);
     }
+}
 
-    /// Builds the driver here, so that the worker needs no compiler and no downloads.
-    fn copy_driver(&self, job: &Job) -> Result<()> {
-        let failed = |it| driver::unavailable(job.scenario.driver, &it);
-        let files = cache::files_for_workers(|| driver::build(&job.scenario)).map_err(failed)?;
-        files.iter().try_for_each(|(from, to)| self.host.copy(from, to, &|| true))
-    }
+/// Builds the driver of `load` here, so that the worker needs no compiler and no downloads.
+pub(super) fn copy_driver(load: &Workload, host: &Host) -> Result<()> {
+    let failed = |it| driver::unavailable(load.driver, &it);
+    let files = cache::files_for_workers(|| driver::build(load)).map_err(failed)?;
+    files.iter().try_for_each(|(from, to)| host.copy(from, to, &|| true))
 }
 
 impl ClientSet for Remote {
     fn prepare(&mut self, job: &Job, place: SetPosition) -> Result<Option<String>> {
-        (self.status, self.checkpoint) = Default::default();
+        (self.status, self.checkpoint, self.clock_error) = Default::default();
         if self.host.takes_files() {
-            self.copy_driver(job)?;
+            copy_driver(&job.scenario, &self.host)?;
         }
-        let mut job = Box::new(without_credentials(job));
+        let mut job = Box::new(Job { scenario: without_credentials(&job.scenario), ..job.clone() });
         job.servers = self.servers.clone().unwrap_or(job.servers);
         self.warmup = job.scenario.warmup();
         let client = Request::Prepare(job, place).send_to(&self.host)?;
@@ -168,6 +166,15 @@ impl ClientSet for Remote {
 
     fn clock(&self) -> Option<WorkerClock> {
         Some(self.clock.clone())
+    }
+
+    fn clock_error(&self) -> Duration {
+        self.clock_error
+    }
+
+    fn round_trip_to(&self, servers: &str) -> Option<Duration> {
+        let servers = self.servers.as_deref().unwrap_or(servers).to_owned();
+        Request::RoundTrip(servers).send_to(&self.host).ok()?
     }
 
     fn host(&self) -> Option<Arc<Host>> {

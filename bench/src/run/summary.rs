@@ -253,7 +253,7 @@ pub fn end_to_end(loads: &[Measurement]) -> Option<Distribution> {
         all.add(&read.latency);
         all
     });
-    (all.count() > 0).then_some(all)
+    (all.count() > 0 && !loads.iter().any(|it| it.is_end_to_end_withheld)).then_some(all)
 }
 
 /// From the acknowledgement of records to their delivery, if consumers read along.

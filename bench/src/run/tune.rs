@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use millrace_net::client::{
-    admin::NewTopic,
-    error::{ClientError, Result},
-};
+use millrace_net::client::error::{ClientError, Result};
 
-use super::{Recorded, Runner, driver, interrupted, measurement::Measurement, summary, verdict};
+use super::{
+    Recorded, Runner, clock_error::WITHHELD, driver, interrupted, measurement::Measurement,
+    summary, verdict,
+};
 use crate::{
     advice::{
         self, Search, Trial,
@@ -17,9 +17,7 @@ use crate::{
     latency::{BEYOND_MIN, microseconds},
     result::{Phase, Question, TargetFigures},
     scenario::{BatchAs, Driver, Mode, Workload},
-    security,
     settings::first_broken,
-    topic::TEMPORARY_TOPIC,
 };
 
 /// The longest wait for the disk before each of the many short loads.
@@ -269,18 +267,9 @@ impl Runner<'_> {
     /// and the user has chosen neither a topic nor a replication factor.
     fn load_of(&self, plan: &Plan, phase: Phase, trial: &Trial) -> Result<Workload> {
         let mut load = plan.load(phase, &trial.settings)?;
-        if phase == Phase::Price && load.topic.is_empty() && load.replication_factor < 0 {
-            let servers = &self.targets[trial.target].servers;
-            let mut admin = security::admin(servers, &load.producer_security().build()?)?;
-            let topic = NewTopic {
-                partitions: 1,
-                replication_factor: PRICE_REPLICAS,
-                ..NewTopic::new(format!("{TEMPORARY_TOPIC}replicas"))
-            };
-            // This only validates. Per-core listeners look like brokers, so counting would not do.
-            if admin.create_topic(&topic, true).is_ok() {
-                load.replication_factor = PRICE_REPLICAS;
-            }
+        let is_open = phase == Phase::Price && load.topic.is_empty() && load.replication_factor < 0;
+        if is_open && self.accepts_replicas(&load, trial.target, PRICE_REPLICAS)? {
+            load.replication_factor = PRICE_REPLICAS;
         }
         Ok(load)
     }
@@ -381,6 +370,11 @@ fn judged(
 ) -> TargetFigures {
     let mut point = summary::target(name, scenario, loads);
     for (repetition, load) in point.repetitions.iter_mut().zip(loads) {
+        if scenario.acks == "0" && load.is_end_to_end_withheld {
+            (repetition.valid, point.valid) = (Some(false), false);
+            point.invalid_reason = Some(WITHHELD.to_owned());
+            continue;
+        }
         let end_to_end =
             summary::end_to_end(std::slice::from_ref(load)).filter(|_| scenario.acks == "0");
         let latency = end_to_end.as_ref().unwrap_or(&load.acks.times.ack);

@@ -6,80 +6,40 @@
 
 use std::{
     fs::{self, File},
-    io::{self, BufRead, BufReader, Read, Write},
-    net::{Shutdown, TcpListener, TcpStream},
+    io::{self, Write},
+    net::{TcpListener, TcpStream},
     os::unix::fs::OpenOptionsExt,
     path::{Component, Path},
-    sync::Arc,
+    sync::{Arc, Mutex, PoisonError, Weak},
     thread,
     time::{Duration, Instant},
 };
 
 use millrace_net::client::{
     error::{ClientError, Result},
-    security::{PROTOCOL, SecuritySettings},
+    security::SecuritySettings,
 };
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::Serialize;
 
 use super::{
     client_set::{ClientSet, Local, Status},
     clock_anchor::ClockAnchor,
-    idle::Disks,
-    job::{Clock, Job, SetPosition},
-    observer::{BrokerPlace, Found, Observer},
+    job::Clock,
+    leader::{LeadRequest, LeaderService},
+    observer::{Found, Observer},
+    request::{Request, with_credentials},
 };
 use crate::{
-    accounting::process::Usage,
+    broker,
     hosts::{
-        Host, Message, VERSION,
+        Message, VERSION, greeting, link,
         pipe::{POLL_INTERVAL, Pipe, WORKER_SILENCE_MAX},
     },
-    scenario::Workload,
     target::{HostedNodes, NodeRequest},
 };
 
-/// The limits on a line of the handshake.
-const GREETING_BYTES: u64 = 4 << 10;
-const GREETING_TIMEOUT: Duration = Duration::from_secs(30);
-
 /// How long a worker without a runner may take to stop its nodes. Their watchdogs do the rest.
 const EXIT_LIMIT: Duration = Duration::from_secs(3);
-
-#[derive(Serialize, Deserialize)]
-pub(super) enum Request {
-    Time,
-    Prepare(Box<Job>, SetPosition),
-    Start {
-        at_ns: i64,
-    },
-    Read,
-    Stop,
-    Status,
-    Checkpoint,
-    Finish,
-    AwaitIdleDisks(Disks, Box<Workload>),
-    /// The response has the host's facts, and the brokers that run elsewhere.
-    Observe(Vec<BrokerPlace>),
-    StartTimers {
-        delay: Duration,
-        warmup: Duration,
-    },
-    Sample(Duration),
-    BacklogCounters(Usage),
-    StopTimers,
-}
-
-impl Request {
-    pub fn send_to<T: DeserializeOwned>(self, host: &Host) -> Result<T> {
-        host.call(&Message::<_>::Load(self), &|| true)
-    }
-
-    /// Returns `None` for a host that fails.
-    pub fn send_to_all<T: DeserializeOwned>(self, hosts: &[Arc<Host>]) -> Vec<Option<T>> {
-        let responses = Host::call_all(hosts, &Message::<_>::Load(self), &|| true);
-        responses.into_iter().map(Result::ok).collect()
-    }
-}
 
 /// Works for the runner on standard input and output, with files in the current directory. Returns
 /// when the runner is gone, even during a request. The process must then exit.
@@ -90,8 +50,11 @@ pub fn serve_stdio(security: SecuritySettings) -> io::Result<()> {
     let (input, output) = (Box::new(io::stdin()), Box::new(io::stdout()));
     let pipe = Pipe::new(input, output, Arc::default(), WORKER_SILENCE_MAX)?;
     let deadline = pipe.deadline();
+    let leader = Arc::new(LeaderService::new(security.clone()));
+    let own_leader = leader.clone();
     let session = thread::Builder::new().spawn(move || {
-        Session { is_trusted: true, ..Session::new(&security, ClockAnchor::wall()) }.serve(&pipe)
+        let session = Session::shared(security, ClockAnchor::wall());
+        serve_pipe(&pipe, &Arc::downgrade(&session), Caller::Parent(&own_leader))
     })?;
     let mut alive_at = Instant::now();
     while !session.is_finished() && alive_at.elapsed() < EXIT_LIMIT {
@@ -100,6 +63,7 @@ pub fn serve_stdio(security: SecuritySettings) -> io::Result<()> {
             alive_at = Instant::now();
         }
     }
+    leader.end();
     Ok(())
 }
 
@@ -127,61 +91,75 @@ fn work_for(
     security: &SecuritySettings,
     anchor: ClockAnchor,
 ) -> io::Result<()> {
-    let mut line = Greeting::new(socket)?;
-    let (version, said): (String, String) = line.receive()?;
-    if said != secret {
-        return line.send(&Err::<(), _>(
-            "the secret does not match; use the same --secret-file on both sides",
-        ));
-    }
-    if version != VERSION {
-        return line.send(&Err::<(), _>(format!(
-            "the worker runs millrace {VERSION}; use the same version on both sides"
-        )));
-    }
-    line.send(&Ok::<_, ()>(()))?;
-    Session::new(security, anchor).serve(&line.into_pipe(WORKER_SILENCE_MAX)?)
+    let Some(pipe) = greeting::answer(socket, secret)? else { return Ok(()) };
+    let session = Session::shared(security.clone(), anchor);
+    serve_pipe(&pipe, &Arc::downgrade(&session), Caller::Runner)
 }
 
-/// What a worker keeps for one runner.
-struct Session<'s> {
-    security: &'s SecuritySettings,
+/// Who is at the other end of a pipe, which decides what it may ask for.
+#[derive(Clone, Copy)]
+enum Caller<'l> {
+    /// A runner that knows the user's secret. It may run clients.
+    Runner,
+    /// The worker that leads the loads. It may also signal and restart the nodes.
+    Leader,
+    /// The runner that has started this process. It may do anything.
+    Parent(&'l LeaderService),
+}
+
+/// Serves `caller` until it is gone, or until the owner of `session` has dropped that.
+fn serve_pipe(pipe: &Pipe, session: &Weak<Mutex<Session>>, caller: Caller<'_>) -> io::Result<()> {
+    let failed = |error: io::Error| ClientError::invalid(error.to_string());
+    loop {
+        let message: Message<Request, NodeRequest, LeadRequest> =
+            serde_json::from_slice(&pipe.receive(&|| session.strong_count() > 0)?)?;
+        let shared = session.upgrade().ok_or(io::ErrorKind::UnexpectedEof)?;
+        let own = || shared.lock().unwrap_or_else(PoisonError::into_inner);
+        pipe.send(match (message, caller) {
+            (Message::Version, _) => response(Ok(VERSION)),
+            (Message::Load(request), _) => own().handle(request),
+            (Message::Node(NodeRequest::Start { .. }), Caller::Leader) | (_, Caller::Runner) => {
+                return Err(io::ErrorKind::PermissionDenied.into());
+            }
+            (Message::Node(request), _) => response(own().nodes.serve(request).map_err(failed)),
+            (_, Caller::Leader) => return Err(io::ErrorKind::PermissionDenied.into()),
+            (Message::Put(to), _) => response(store(&to, &pipe.receive(&|| true)?).map_err(failed)),
+            (Message::Invite(address), _) => {
+                let session = session.clone();
+                let serve = move |pipe: &Pipe| drop(serve_pipe(pipe, &session, Caller::Leader));
+                response(link::invite(&address, serve).map_err(failed))
+            }
+            (Message::Link(hosts), Caller::Parent(leader)) => response(leader.link(&hosts)),
+            (Message::Lead(request), Caller::Parent(leader)) => response(leader.handle(request)),
+        }?);
+    }
+}
+
+/// What a worker keeps for one run.
+struct Session {
+    security: SecuritySettings,
     anchor: ClockAnchor,
-    /// Whether the runner has started this process.
-    is_trusted: bool,
     nodes: HostedNodes,
     clients: Local,
     observer: Observer,
 }
 
-impl<'s> Session<'s> {
-    fn new(security: &'s SecuritySettings, anchor: ClockAnchor) -> Self {
+impl Session {
+    fn shared(security: SecuritySettings, anchor: ClockAnchor) -> Arc<Mutex<Self>> {
         let (nodes, clients, observer) = Default::default();
-        Self { security, anchor, is_trusted: false, nodes, clients, observer }
-    }
-
-    fn serve(mut self, pipe: &Pipe) -> io::Result<()> {
-        let failed = |error: io::Error| ClientError::invalid(error.to_string());
-        loop {
-            let message: Message<Request, NodeRequest> =
-                serde_json::from_slice(&pipe.receive(&|| true)?)?;
-            pipe.send(match message {
-                Message::Version => response(Ok(VERSION)),
-                Message::Load(request) => self.handle(request),
-                _ if !self.is_trusted => return Err(io::ErrorKind::PermissionDenied.into()),
-                Message::Put(to) => response(store(&to, &pipe.receive(&|| true)?).map_err(failed)),
-                Message::Node(request) => response(self.nodes.serve(request).map_err(failed)),
-            }?);
-        }
+        Arc::new(Mutex::new(Self { security, anchor, nodes, clients, observer }))
     }
 
     fn handle(&mut self, request: Request) -> serde_json::Result<Vec<u8>> {
         match request {
             Request::Time => response(Ok(self.anchor.ns_at(Instant::now()))),
+            Request::RoundTrip(servers) => response(Ok(broker::round_trip(&servers))),
             Request::Prepare(mut job, place) => {
-                let checked =
-                    add_credentials(&mut job, self.security).and_then(|()| job.scenario.validate());
-                response(checked.and_then(|()| self.clients.prepare(&job, place)))
+                response(with_credentials(&job.scenario, &self.security).and_then(|scenario| {
+                    job.scenario = scenario;
+                    job.scenario.validate()?;
+                    self.clients.prepare(&job, place)
+                }))
             }
             Request::Start { at_ns } => response(self.clients.start(self.anchor.instant(at_ns))),
             Request::Read => response(self.clients.read()),
@@ -230,84 +208,15 @@ fn store(path: &Path, bytes: &[u8]) -> io::Result<()> {
     File::options().write(true).create_new(true).mode(0o700).open(path)?.write_all(bytes)
 }
 
-/// The security protocol of a job that has TLS or SASL.
-fn protocol_of(job: &Job) -> Option<String> {
-    let both = [job.scenario.producer_security(), job.scenario.consumer_security()];
-    both.iter().find(|it| it.is_secured())?.get(PROTOCOL).map(str::to_owned)
-}
-
-pub(super) fn without_credentials(job: &Job) -> Job {
-    let mut settings = SecuritySettings::default();
-    if let Some(protocol) = protocol_of(job) {
-        settings.set_if_known(PROTOCOL, &protocol);
-    }
-    Job { scenario: job.scenario.with_security(&settings), ..job.clone() }
-}
-
-fn add_credentials(job: &mut Job, own: &SecuritySettings) -> Result<()> {
-    let Some(protocol) = protocol_of(job) else { return Ok(()) };
-    if !own.get(PROTOCOL).is_some_and(|it| it.eq_ignore_ascii_case(&protocol)) {
-        return Err(ClientError::invalid(format!(
-            "credentials are not sent to workers; start this worker with a --command-config file \
-             that has {PROTOCOL}={protocol}"
-        )));
-    }
-    job.scenario = job.scenario.with_security(own);
-    Ok(())
-}
-
-/// The handshake on a socket, in lines of JSON that every version understands.
-pub(super) struct Greeting(BufReader<TcpStream>);
-
-impl Greeting {
-    pub fn new(socket: TcpStream) -> io::Result<Self> {
-        socket.set_nodelay(true)?;
-        socket.set_read_timeout(Some(GREETING_TIMEOUT))?;
-        socket.set_write_timeout(Some(GREETING_TIMEOUT))?;
-        Ok(Self(BufReader::new(socket)))
-    }
-
-    pub fn send(&mut self, message: &impl Serialize) -> io::Result<()> {
-        self.0.get_mut().write_all((serde_json::to_string(message)? + "\n").as_bytes())
-    }
-
-    pub fn receive<T: DeserializeOwned>(&mut self) -> io::Result<T> {
-        let mut bytes = Vec::new();
-        self.0.by_ref().take(GREETING_BYTES).read_until(b'\n', &mut bytes)?;
-        Ok(serde_json::from_slice(&bytes)?)
-    }
-
-    pub fn into_pipe(self, silence_max: Duration) -> io::Result<Pipe> {
-        let output = Output(self.0.get_ref().try_clone()?);
-        Pipe::new(Box::new(self.0), Box::new(output), Arc::default(), silence_max)
-    }
-}
-
-/// Closes the connection when it is dropped, although the reader still has the socket.
-struct Output(TcpStream);
-
-impl Write for Output {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-impl Drop for Output {
-    fn drop(&mut self) {
-        let _closed_already = self.0.shutdown(Shutdown::Both);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use millrace_net::sink::{self, SinkOptions};
 
     use super::*;
-    use crate::run::{measurement::load, remote::Remote};
+    use crate::{
+        run::{job::Job, measurement::load, remote::Remote},
+        scenario::Workload,
+    };
 
     const HOUR_NS: i64 = 3_600_000_000_000;
 
@@ -343,17 +252,6 @@ mod tests {
             let off_us = (clock.offset_us - ahead_ns as f64 / 1e3).abs();
             assert!(off_us <= clock.error_us + 100.0, "{clock:?}");
         }
-    }
-
-    #[test]
-    fn a_runner_with_the_first_protocol_is_told_the_version() -> io::Result<()> {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        let mut runner = Greeting::new(TcpStream::connect(listener.local_addr()?)?)?;
-        runner.send(&("0.4.0", "right"))?;
-        work_for(listener.accept()?.0, "right", &SecuritySettings::default(), ClockAnchor::wall())?;
-        let response: std::result::Result<(), String> = runner.receive()?;
-        assert!(response.is_err_and(|it| it.contains(VERSION)));
-        Ok(())
     }
 
     #[test]

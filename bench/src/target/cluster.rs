@@ -6,7 +6,8 @@ use std::{fs, io, path::Path, process::Command};
 
 use serde::{Deserialize, Serialize};
 
-use super::{BrokerLauncher, LOOPBACK, Settings, free_port, kafka, millrace_flags};
+use super::{BrokerLauncher, LOOPBACK, Settings, kafka, millrace};
+use crate::hosts::free_port;
 
 pub(super) const NODES: usize = 3;
 
@@ -60,7 +61,7 @@ pub(super) fn nodes(
 
 /// The command of the node at `index` among `all`, whose files it writes to `folder`.
 pub(super) fn node(
-    (product, millrace): (Product, &Path),
+    (product, program): (Product, &Path),
     (index, all): (usize, &[Endpoint]),
     folder: &Path,
     given: Settings<'_>,
@@ -69,15 +70,16 @@ pub(super) fn node(
     if product == Product::Kafka {
         let own = own.iter().map(|(name, value)| (*name, value.as_str()));
         let settings: Vec<_> = own.chain(given.iter().copied()).collect();
-        return kafka(all[index].client_port(), folder, &settings);
+        let here = all.iter().filter(|it| it.host == all[index].host).count();
+        return kafka::command((all[index].client_port(), here), folder, &settings);
     }
     // Without the settings of a quorum, it is the same single node as on this host.
     let single = format!("listeners=PLAINTEXT://{}\n", all[0].address(all[0].client_port()));
     let lines = own.iter().filter(|it| all.len() > 1 || it.0 == "log.dirs");
     let lines = lines.map(|(name, value)| format!("{name}={value}\n"));
     let text = lines.chain((all.len() == 1).then_some(single)).collect();
-    let mut command = Command::new(millrace);
-    command.arg("serve").args(millrace_flags(folder, text, given)?);
+    let mut command = Command::new(program);
+    command.arg("serve").args(millrace::flags(folder, text, given)?);
     Ok(command)
 }
 
@@ -99,6 +101,23 @@ fn properties(id: usize, all: &[Endpoint], folder: &Path) -> Vec<(&'static str, 
         ("offsets.topic.replication.factor", all.len().to_string()),
         ("share.coordinator.state.topic.replication.factor", all.len().to_string()),
         ("share.coordinator.state.topic.min.isr", in_sync.to_string()),
+        ("transaction.state.log.replication.factor", all.len().to_string()),
+        ("transaction.state.log.min.isr", in_sync.to_string()),
         ("min.insync.replicas", in_sync.to_string()),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_internal_topic_has_three_replicas() {
+        let all = vec![Endpoint { host: LOOPBACK.to_owned(), controller_port: 1 }; NODES];
+        let properties = properties(1, &all, Path::new(""));
+        for log in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
+            let name = format!("{log}.replication.factor");
+            assert!(properties.contains(&(&name, "3".to_owned())), "{name}");
+        }
+    }
 }

@@ -6,13 +6,13 @@
 mod cluster;
 mod cpus;
 mod for_faults;
+mod kafka;
+mod millrace;
 mod nodes;
 mod remote;
 
 use std::{
     fs, io,
-    net::TcpListener,
-    ops::Range,
     path::{Path, PathBuf},
     process::Command,
     sync::Arc,
@@ -22,10 +22,6 @@ use std::{
 
 use cluster::{NODES, Product};
 pub(crate) use cpus::lower_priority;
-use millrace_engine::{
-    config::check_setting_name,
-    text::{self, FileKind, is_secret, split_setting},
-};
 use millrace_net::client::{
     admin::Admin,
     config::ClientConfig,
@@ -33,18 +29,18 @@ use millrace_net::client::{
     security::ClientSecurity,
 };
 pub(crate) use nodes::{LocalNodes, Nodes};
-use remote::RemoteNodes;
 pub(crate) use remote::{HostedNodes, NodeRequest};
+use remote::{NodePlaces, RemoteNodes};
+use serde::{Deserialize, Serialize};
 
 use crate::{
     accounting::{local_port, process_behind, prometheus::Endpoint},
     broker,
-    hosts::{GoOn, Host, Hosts},
-    kafka::{self, Installation, Node},
+    hosts::{GoOn, Host, Hosts, free_port, interrupted},
     payload::new_run,
-    result::Lineup,
+    result::{FaultKind, Lineup},
     scenario::Workload,
-    secrets::{hidden, hidden_in_target, target_parts, write_private},
+    secrets::{hidden_in_target, target_parts},
     settings::setting,
 };
 
@@ -58,10 +54,6 @@ const START_LIMIT: Duration = Duration::from_secs(90);
 
 /// How often it is asked meanwhile.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// Below those that the kernel gives to outgoing connections, which could take one meanwhile.
-const PORTS: Range<u16> = 10_000..19_000;
-const PORTS_IN_A_ROW: u16 = 8;
 
 /// How long a new JVM gets the points of a sweep in turn, before it is left to settle, in seconds.
 const JVM_PREHEAT_S: u64 = 60;
@@ -94,6 +86,17 @@ pub struct Target {
     pub(crate) cpus: Vec<usize>,
 }
 
+/// What another host must know to put a load on a target.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct TargetPlace {
+    name: String,
+    servers: String,
+    prometheus: Option<Endpoint>,
+    nodes: Option<NodePlaces>,
+    /// On how many of the brokers' hosts it runs.
+    hosts: usize,
+}
+
 /// Starts the brokers of a run.
 #[derive(Clone, Debug)]
 pub struct BrokerLauncher {
@@ -113,6 +116,14 @@ struct Startup<'s> {
     hosts: &'s [(Arc<Host>, String)],
     /// The scenario whose events they are started for.
     scenario: Option<&'s Workload>,
+    /// Whether a worker leads the loads, and has checked the endpoint of the metrics.
+    is_led_inside: bool,
+}
+
+impl<'s> Startup<'s> {
+    fn here(go_on: GoOn<'s>) -> Self {
+        Self { go_on, cpus: &[], hosts: &[], scenario: None, is_led_inside: false }
+    }
 }
 
 /// The product and the number of nodes that a target of this kind starts; `None` for an address.
@@ -149,6 +160,21 @@ impl Lineup {
 /// How many nodes are started for a word of `--targets`; `None` for an address.
 pub(crate) fn nodes_of(word: &str) -> Option<usize> {
     Some(product_of(target_parts(word).first()?)?.1)
+}
+
+/// The checked settings of a word of `--targets`.
+fn settings_of(word: &str, lineup: &Lineup, startup: Startup<'_>) -> Result<Vec<(String, String)>> {
+    let parts = target_parts(word);
+    let mut parts = parts.iter().map(String::as_str);
+    let started = parts.next().and_then(product_of);
+    let given = parts.map(|part| setting("--targets", part)).collect::<Result<Vec<_>>>()?;
+    let settings = [startup.scenario.map(for_faults::settings).unwrap_or_default(), given].concat();
+    match started {
+        Some((Product::Kafka, _)) => return kafka::resolve(&settings, lineup.kafka_targets()),
+        Some((Product::Millrace, _)) => millrace::check_names(&settings)?,
+        None => {}
+    }
+    Ok(settings.iter().map(|it| (it.0.to_owned(), it.1.to_owned())).collect())
 }
 
 impl Target {
@@ -190,7 +216,7 @@ impl Target {
         launcher: &BrokerLauncher,
         go_on: &dyn Fn() -> bool,
     ) -> Result<Vec<Self>> {
-        Self::open_all(lineup, launcher, Startup { go_on, cpus: &[], hosts: &[], scenario: None })
+        Self::open_all(lineup, launcher, Startup::here(go_on))
     }
 
     /// As [`Target::all_while`], but the brokers get half of the CPUs if that is enough for them. A
@@ -206,7 +232,7 @@ impl Target {
         Self::open_all(
             lineup,
             launcher,
-            Startup { go_on, cpus: &cpus::for_brokers(lineup), hosts: &[], scenario: None },
+            Startup { cpus: &cpus::for_brokers(lineup), ..Startup::here(go_on) },
         )
     }
 
@@ -220,11 +246,7 @@ impl Target {
         hosts: &Hosts,
         go_on: &dyn Fn() -> bool,
     ) -> Result<Vec<Self>> {
-        Self::open_all(
-            lineup,
-            launcher,
-            Startup { go_on, cpus: &[], hosts: hosts.brokers(), scenario: None },
-        )
+        Self::open_all(lineup, launcher, Startup { hosts: hosts.brokers(), ..Startup::here(go_on) })
     }
 
     /// As [`Target::all_on_hosts`] if `hosts` has any for brokers, or else as
@@ -241,10 +263,15 @@ impl Target {
         has_own_cpus: bool,
         go_on: &dyn Fn() -> bool,
     ) -> Result<Vec<Self>> {
-        let (hosts, scenario) = (hosts.brokers(), Some(scenario).filter(|it| it.has_activities()));
+        let (is_led_inside, hosts) = (hosts.leader().is_some(), hosts.brokers());
+        if hosts.is_empty() {
+            lineup.check_space(scenario, &launcher.folder)?;
+        }
+        let scenario = Some(scenario).filter(|it| it.has_activities());
         let cpus =
             if has_own_cpus && hosts.is_empty() { cpus::for_brokers(lineup) } else { Vec::new() };
-        Self::open_all(lineup, launcher, Startup { go_on, cpus: &cpus, hosts, scenario })
+        let startup = Startup { go_on, cpus: &cpus, hosts, scenario, is_led_inside };
+        Self::open_all(lineup, launcher, startup)
     }
 
     fn open_all(
@@ -252,12 +279,17 @@ impl Target {
         launcher: &BrokerLauncher,
         startup: Startup<'_>,
     ) -> Result<Vec<Self>> {
-        let opened = lineup.targets.iter().map(|word| Self::open(word, launcher, startup));
+        // A mistake in the last target is found before the first starts.
+        let checked =
+            lineup.targets.iter().map(|word| Ok((word, settings_of(word, lineup, startup)?)));
+        let checked = checked.collect::<Result<Vec<_>>>()?.into_iter();
+        let opened = checked.map(|(word, settings)| Self::open(word, &settings, launcher, startup));
         let mut targets = opened.collect::<Result<Vec<_>>>()?;
         if targets.is_empty() {
-            let prometheus = lineup.prometheus.as_ref().map(|url| endpoint(url, &lineup.metrics));
+            let prometheus = Endpoint::of(lineup);
+            prometheus.iter().filter(|_| !startup.is_led_inside).try_for_each(Endpoint::check)?;
             let servers = lineup.bootstrap_server.as_deref().unwrap_or(DEFAULT_SERVERS);
-            targets.push(Self { prometheus: prometheus.transpose()?, ..Self::at(servers) });
+            targets.push(Self { prometheus, ..Self::at(servers) });
         }
         let names: Vec<String> = targets.iter().map(|target| target.name.clone()).collect();
         for (at, target) in targets.iter_mut().enumerate() {
@@ -271,31 +303,68 @@ impl Target {
         Ok(targets)
     }
 
-    fn open(word: &str, launcher: &BrokerLauncher, startup: Startup<'_>) -> Result<Self> {
-        let parts = target_parts(word);
-        let mut parts = parts.iter().map(String::as_str);
-        let started = parts.next().and_then(product_of);
-        let settings = parts.map(|part| setting("--targets", part)).collect::<Result<Vec<_>>>()?;
-        let settings =
-            [startup.scenario.map(for_faults::settings).unwrap_or_default(), settings].concat();
-        let name = hidden_in_target(word);
+    fn open(
+        word: &str,
+        settings: &[(String, String)],
+        launcher: &BrokerLauncher,
+        startup: Startup<'_>,
+    ) -> Result<Self> {
+        let settings: Vec<_> = settings.iter().map(|it| (&*it.0, &*it.1)).collect();
+        let (name, started) = (hidden_in_target(word), word.split('+').next().and_then(product_of));
         let Some((product, nodes)) = started else { return Ok(Self::at(&name)) };
-        if product == Product::Millrace {
-            check_names(&settings)?;
-        }
         let target = match nodes {
             _ if !startup.hosts.is_empty() => {
                 launcher.start_remotely(&name, startup, (product, nodes), &settings)
             }
             1 => launcher.start_one(&name, startup, |port, folder| match product {
-                Product::Millrace => millrace(launcher, port, folder, &settings),
-                Product::Kafka => kafka(port, folder, &settings),
+                Product::Millrace => millrace::command(launcher, port, folder, &settings),
+                Product::Kafka => kafka::command((port, 1), folder, &settings),
             }),
             _ => launcher
                 .start(&name, startup, |it| cluster::nodes(launcher, product, it, &settings)),
         };
         let preheat_s = if product == Product::Kafka { JVM_PREHEAT_S } else { 0 };
         Ok(Self { preheat_s, is_new_jvm: product == Product::Kafka, ..target? })
+    }
+
+    /// The target for a host that reaches it at `servers`.
+    pub(crate) fn describe(&self, servers: String) -> TargetPlace {
+        let (name, prometheus) = (self.name.clone(), self.prometheus.clone());
+        let nodes = self.started_remotely.as_ref().map(RemoteNodes::places);
+        TargetPlace { name, servers, prometheus, nodes, hosts: self.hosts.len() }
+    }
+
+    /// The target on such a host, which has its own connections to the brokers' `hosts`.
+    pub(crate) fn from_place(place: TargetPlace, hosts: &[Arc<Host>]) -> Self {
+        Self {
+            name: place.name,
+            prometheus: place.prometheus,
+            started_remotely: place.nodes.map(|it| RemoteNodes::at(it, hosts)),
+            hosts: hosts.iter().take(place.hosts).cloned().collect(),
+            ..Self::at(&place.servers)
+        }
+    }
+
+    /// Restarts started nodes of Millrace that hold much of their host's memory. They would keep
+    /// the buffers of a deleted topic for a minute. A restart would undo a JVM's warm-up.
+    pub(crate) fn release_memory(&self, go_on: GoOn<'_>) -> Result<()> {
+        let Some(nodes) = self.nodes().ok().filter(|it| !self.is_new_jvm && it.hold_memory())
+        else {
+            return Ok(());
+        };
+        let restart = || {
+            let mut all = 0..nodes.count();
+            all.clone().try_for_each(|node| nodes.disrupt(node, FaultKind::Kill))?;
+            while !all.clone().all(|node| nodes.has_exited(node)) {
+                thread::sleep(POLL_INTERVAL);
+            }
+            all.try_for_each(|node| nodes.restart(node))?;
+            wait_for_all(nodes, go_on).map(drop)
+        };
+        restart().map_err(|error| match go_on() {
+            true => ClientError::invalid(format!("cannot restart {}: {error}", self.name)),
+            false => interrupted(),
+        })
     }
 
     /// Counts the CPU time and memory of this process and its children, in place of all nodes'.
@@ -347,15 +416,11 @@ impl Target {
     /// # Errors
     /// When it does not start.
     pub fn sink(launcher: &BrokerLauncher) -> Result<Self> {
-        launcher.start_one(
-            "sink",
-            Startup { go_on: &|| true, cpus: &[], hosts: &[], scenario: None },
-            |port, _| {
-                let mut command = Command::new(&launcher.millrace);
-                command.args(["bench", "sink", &format!("--port={port}")]);
-                Ok(command)
-            },
-        )
+        launcher.start_one("sink", Startup::here(&|| true), |port, _| {
+            let mut command = Command::new(&launcher.millrace);
+            command.args(["bench", "sink", &format!("--port={port}")]);
+            Ok(command)
+        })
     }
 
     /// Whether its first address is on this host.
@@ -380,80 +445,6 @@ impl Target {
         let candidates = through_process.into_iter().chain(is_absolute.then(|| path.to_owned()));
         candidates.map(PathBuf::from).find(|it| fs::read_dir(it).is_ok())
     }
-}
-
-fn endpoint(url: &str, names: &[String]) -> Result<Endpoint> {
-    let failed =
-        |reason: String| ClientError::invalid(format!("--prometheus {}: {reason}", hidden(url)));
-    let endpoint = Endpoint { url: url.to_owned(), names: names.to_vec() };
-    let found = endpoint.scrape().map_err(|error| failed(error.to_string()))?;
-    let missing = names.iter().find(|name| !found.contains_key(*name));
-    missing.map_or(Ok(endpoint), |name| Err(failed(format!("the endpoint has no metric {name}"))))
-}
-
-fn millrace(
-    launcher: &BrokerLauncher,
-    port: u16,
-    folder: &Path,
-    given: Settings<'_>,
-) -> io::Result<Command> {
-    let mut command = Command::new(&launcher.millrace);
-    command.args(["serve", &format!("--listen=127.0.0.1:{port}"), "--data-dir"]);
-    command.arg(folder.join("data")).args(millrace_flags(folder, String::new(), given)?);
-    Ok(command)
-}
-
-/// The broker only warns about an unknown setting, in a log that nobody would see.
-fn check_names(settings: Settings<'_>) -> Result<()> {
-    let mut names = settings.iter().filter_map(|(name, value)| match *name {
-        "set" | "override" => split_setting(value).map(|(name, _)| name),
-        name => name.contains('.').then_some(name),
-    });
-    let checked = names.try_for_each(check_setting_name);
-    checked.map_err(|error| ClientError::invalid(format!("--targets: {error}")))
-}
-
-/// A name with a dot is a setting, any other a flag of `serve`. Secrets are not passed as flags:
-/// they follow `properties` and the text of a given `config` into a private file in `folder`.
-fn millrace_flags(
-    folder: &Path,
-    mut properties: String,
-    settings: Settings<'_>,
-) -> io::Result<Vec<String>> {
-    let (mut flags, mut secrets) = (Vec::new(), String::new());
-    for &(name, value) in settings {
-        let inner = split_setting(value).filter(|_| matches!(name, "set" | "override"));
-        match inner.unwrap_or((name, value)) {
-            (name, value) if is_secret(name) => {
-                let value = value.replace('\\', "\\\\").replace('\n', "\\n").replace('\r', "\\r");
-                secrets += &format!("\n{name}={value}\n");
-            }
-            ("config", path) => {
-                let read = text::read(path.as_ref(), FileKind::Properties);
-                properties += &read.map_err(|error| io::Error::other(error.to_string()))?;
-            }
-            _ if name.contains('.') => flags.push(format!("--set={name}={value}")),
-            _ => flags.push(format!("--{name}={value}")),
-        }
-    }
-    properties += &secrets;
-    if !properties.is_empty() {
-        let file = folder.join("server.properties");
-        write_private(&file, &properties)?;
-        flags.push(format!("--config={}", file.display()));
-    }
-    Ok(flags)
-}
-
-/// It removes the files of a deleted topic at once, not a minute later in another's load.
-fn kafka(port: u16, folder: &Path, settings: Settings<'_>) -> io::Result<Command> {
-    let soon = [("log.segment.delete.delay.ms", "500"), ("log.initial.task.delay.ms", "500")];
-    let settings = soon.iter().chain(settings);
-    let settings: Vec<_> = settings.map(|(name, it)| ((*name).into(), (*it).into())).collect();
-    let installation = Installation::fetch()?;
-    let node = Node { port, advertised_port: port, controller_port: port + 1, settings: &settings };
-    installation.format(folder, &node, &[])?;
-    Ok(installation.broker(folder, kafka::HEAP_MIB))
 }
 
 impl BrokerLauncher {
@@ -513,32 +504,18 @@ impl BrokerLauncher {
     }
 }
 
-/// One with free ones behind it, for a broker with a port for each core. It is none of `taken`.
-fn free_port(address: &str, taken: &[u16]) -> io::Result<u16> {
-    let own = TcpListener::bind((address, 0)).and_then(|it| it.local_addr());
-    let own = own.map_err(|it| io::Error::other(format!("cannot listen on {address}: {it}")))?;
-    let is_free = |port| !taken.contains(&port) && TcpListener::bind((own.ip(), port)).is_ok();
-    let firsts = PORTS.step_by(PORTS_IN_A_ROW.into());
-    let mut firsts =
-        firsts.clone().cycle().skip(new_run() as usize % firsts.len()).take(firsts.len());
-    let found = firsts.find(|first| (*first..first + PORTS_IN_A_ROW).all(is_free));
-    found.ok_or_else(|| io::Error::other(format!("no free port on {address}")))
-}
-
 /// Returns the addresses of `nodes` once they are a cluster.
 fn wait_for_all(nodes: &dyn Nodes, go_on: GoOn<'_>) -> io::Result<String> {
     let addresses: Vec<_> = (0..nodes.count()).map(|it| nodes.address(it)).collect();
-    addresses.iter().try_for_each(|address| wait_for(nodes, address, go_on))?;
+    (0..nodes.count()).try_for_each(|index| wait_for(nodes, index, go_on))?;
     Ok(addresses.join(","))
 }
 
-/// Returns once the node at `address` answers and knows all other nodes.
-fn wait_for(nodes: &dyn Nodes, address: &str, go_on: GoOn<'_>) -> io::Result<()> {
+/// Returns once the node at `index` answers and knows all other nodes.
+fn wait_for(nodes: &dyn Nodes, index: usize, go_on: GoOn<'_>) -> io::Result<()> {
     let (deadline, count) = (Instant::now() + START_LIMIT, nodes.count());
-    let is_complete = |mut admin: Admin| {
-        count == 1 || admin.metadata(Some(&[])).is_ok_and(|it| it.brokers.len() >= count)
-    };
-    while !Admin::connect(ClientConfig::new(address)).is_ok_and(is_complete) {
+    let address = nodes.address(index);
+    while !nodes.is_serving(index) {
         if !go_on() {
             return Err(io::Error::other("interrupted"));
         }
@@ -549,8 +526,8 @@ fn wait_for(nodes: &dyn Nodes, address: &str, go_on: GoOn<'_>) -> io::Result<()>
                 Some(node) if count > 1 => format!("node {}: ", node + 1),
                 Some(_) => String::new(),
                 None => format!(
-                    "timed out waiting for {address}, which this host and the other nodes must be \
-                     able to reach; the last log line is: "
+                    "timed out waiting for {address}, which the other nodes must be able to reach; \
+                     the last log line is: "
                 ),
             };
             return Err(io::Error::other(format!("{late}{said}")));

@@ -14,13 +14,17 @@ use std::{
     time::Duration,
 };
 
+use millrace_net::client::{admin::Admin, config::ClientConfig};
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
 
 use crate::{
-    accounting::process::{Usage, context_switches},
+    accounting::{
+        host,
+        process::{Usage, context_switches},
+    },
     result::FaultKind,
 };
 
@@ -30,6 +34,10 @@ const WATCHDOG: &str = "trap '' HUP INT TERM; read -r line; kill -s KILL 0";
 
 const LOG_BYTES_MAX: usize = 4 << 20;
 
+/// Idle nodes may hold one part in this many of their host's memory, and always this much each.
+const IDLE_MEMORY_SHARE: u64 = 32;
+const IDLE_NODE_BYTES: u64 = 256 << 20;
+
 /// The nodes of one target, by index from 0, on this host or on others.
 pub(crate) trait Nodes: Sync {
     /// The number of nodes.
@@ -38,6 +46,10 @@ pub(crate) trait Nodes: Sync {
     fn address(&self, index: usize) -> String;
     /// The port of that address, which no other node has.
     fn port(&self, index: usize) -> u16;
+    /// Whether a node answers on its own host, and knows all other nodes.
+    fn is_serving(&self, index: usize) -> bool;
+    /// Whether they hold more of a host's memory than idle nodes may.
+    fn hold_memory(&self) -> bool;
     /// Whether a node's process has exited.
     fn has_exited(&self, index: usize) -> bool;
     /// Sends the signal that starts a fault.
@@ -170,6 +182,15 @@ impl Nodes for LocalNodes {
         self.node(index).port
     }
 
+    fn is_serving(&self, index: usize) -> bool {
+        knows_all(&self.address(index), self.count())
+    }
+
+    fn hold_memory(&self) -> bool {
+        let share = host::memory_bytes().unwrap_or(u64::MAX) / IDLE_MEMORY_SHARE;
+        self.usage().0.rss_bytes > share.max(IDLE_NODE_BYTES * self.count() as u64)
+    }
+
     fn has_exited(&self, index: usize) -> bool {
         let mut node = self.node(index);
         node.read_counters();
@@ -227,6 +248,13 @@ impl Node {
         self.current = Counters { cpu: usage.cpu, switches };
         Some(usage)
     }
+}
+
+/// Whether the node at `address` answers, and knows `count` nodes.
+pub(super) fn knows_all(address: &str, count: usize) -> bool {
+    Admin::connect(ClientConfig::new(address)).is_ok_and(|mut admin| {
+        count == 1 || admin.metadata(Some(&[])).is_ok_and(|it| it.brokers.len() >= count)
+    })
 }
 
 fn pid(process: &Child) -> Pid {

@@ -14,13 +14,13 @@ use serde_json::{Value, json};
 use super::{
     Settings,
     cluster::{self, Endpoint, Product},
-    free_port,
-    nodes::{LocalNodes, Nodes},
+    kafka,
+    nodes::{LocalNodes, Nodes, knows_all},
     product_of,
 };
 use crate::{
     cache,
-    hosts::{GoOn, Host, Message},
+    hosts::{GoOn, Host, Message, free_port},
     kafka::Installation,
     payload::new_run,
     result::{FaultKind, Lineup},
@@ -38,6 +38,8 @@ const PATH_SETTINGS: [&str; 5] = ["config", "data-dir", "log.dir", "log.dirs", "
 pub(crate) enum NodeRequest {
     FreePort { address: String, taken: Vec<u16> },
     Start { product: Product, index: usize, all: Vec<Endpoint>, settings: Vec<(String, String)> },
+    KnowsAll { address: String, count: usize },
+    HoldsMemory(usize),
     HasExited(usize),
     Disrupt(usize, FaultKind),
     Resume(usize),
@@ -52,6 +54,10 @@ pub(super) struct RemoteNodes {
     endpoints: Vec<Endpoint>,
 }
 
+/// The number and the address of each node, for a host with its own connections to them.
+#[derive(Serialize, Deserialize)]
+pub(super) struct NodePlaces(Vec<(usize, Endpoint)>);
+
 fn call<T: DeserializeOwned>(host: &Host, request: NodeRequest, go_on: GoOn<'_>) -> io::Result<T> {
     host.call(&Message::<(), _>::Node(request), go_on).map_err(io::Error::other)
 }
@@ -65,7 +71,9 @@ impl RemoteNodes {
         go_on: GoOn<'_>,
     ) -> io::Result<Self> {
         let files = match product {
-            Product::Kafka => cache::files_for_workers(|| Installation::fetch().map(drop))?,
+            Product::Kafka => cache::files_for_workers(|| {
+                Installation::fetch_version(kafka::version(settings)).map(drop)
+            })?,
             Product::Millrace if std::env::current_exe()? == millrace => Vec::new(),
             Product::Millrace => vec![(millrace.to_owned(), OTHER_BUILD.into())],
         };
@@ -85,6 +93,17 @@ impl RemoteNodes {
             nodes.push((host.clone(), call(host, request, go_on)?));
         }
         Ok(Self { nodes, endpoints })
+    }
+
+    pub fn places(&self) -> NodePlaces {
+        NodePlaces(self.nodes.iter().map(|it| it.1).zip(self.endpoints.clone()).collect())
+    }
+
+    /// The nodes at `places`, one on each of `hosts`.
+    pub fn at(places: NodePlaces, hosts: &[Arc<Host>]) -> Self {
+        let node = |(host, (number, endpoint)): (&Arc<Host>, _)| ((host.clone(), number), endpoint);
+        let (nodes, endpoints) = hosts.iter().zip(places.0).map(node).unzip();
+        Self { nodes, endpoints }
     }
 
     fn call<T: DeserializeOwned>(
@@ -108,6 +127,15 @@ impl Nodes for RemoteNodes {
 
     fn port(&self, index: usize) -> u16 {
         self.endpoints[index].client_port()
+    }
+
+    fn is_serving(&self, index: usize) -> bool {
+        let (address, count) = (self.address(index), self.count());
+        self.call(index, |_| NodeRequest::KnowsAll { address, count }).unwrap_or(false)
+    }
+
+    fn hold_memory(&self) -> bool {
+        (0..self.count()).any(|index| self.call(index, NodeRequest::HoldsMemory).unwrap_or(false))
     }
 
     /// The node of a lost host has exited, or is about to.
@@ -148,6 +176,8 @@ impl HostedNodes {
                 self.nodes.push(Arc::new(start(product, index, &all, &settings)?));
                 json!(self.nodes.len() - 1)
             }
+            NodeRequest::KnowsAll { address, count } => json!(knows_all(&address, count)),
+            NodeRequest::HoldsMemory(at) => json!(node(at)?.hold_memory()),
             NodeRequest::HasExited(at) => json!(node(at)?.has_exited(0)),
             NodeRequest::Disrupt(at, kind) => json!(node(at)?.disrupt(0, kind)?),
             NodeRequest::Resume(at) => json!(node(at)?.resume(0)?),
@@ -194,8 +224,9 @@ impl Lineup {
         self.started().next().is_some()
     }
 
-    pub(crate) fn starts_kafka(&self) -> bool {
-        self.started().any(|it| it.0 == Product::Kafka)
+    /// How many of the targets start Kafka.
+    pub(crate) fn kafka_targets(&self) -> usize {
+        self.started().filter(|it| it.0 == Product::Kafka).count()
     }
 
     /// Checks that the targets can be started on `count` other hosts.
@@ -206,7 +237,14 @@ impl Lineup {
                  on one host, and `millrace-3` and `kafka-3` on three"
             )));
         }
-        for part in self.targets.iter().flat_map(|word| target_parts(word)) {
+        let parts = |word: &String| {
+            // Kafka's file is read here, and its paths are left out.
+            let is_kafka = word.starts_with("kafka");
+            target_parts(word)
+                .into_iter()
+                .filter(move |it| !(is_kafka && it.starts_with("config=")))
+        };
+        for part in self.targets.iter().flat_map(parts) {
             let Some((name, value)) = split_setting(&part) else { continue };
             let inner = split_setting(value).filter(|_| matches!(name, "set" | "override"));
             let name = inner.map_or(name, |it| it.0);

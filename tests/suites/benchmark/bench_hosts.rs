@@ -11,9 +11,9 @@ use std::{
 
 use millrace_bench::result::RunFigures;
 use millrace_tests::{
-    broker::{binary, fresh_folder, millrace},
+    broker::{Broker, Options, binary, fresh_folder, millrace},
     cluster::{Cluster, eventually},
-    kernel,
+    kernel, speed,
 };
 
 const SECRET: &str = concat!("--secret-file=", env!("CARGO_MANIFEST_DIR"), "/../rustfmt.toml");
@@ -118,6 +118,81 @@ fn a_sweep_continues_with_the_loads_that_it_has_saved() {
 }
 
 #[test]
+fn a_run_is_not_resumed_on_a_broker_that_has_changed() {
+    let (mut broker, folder) =
+        (Broker::start(Options::default().with_shards(1)), fresh_folder("bench"));
+    let (folder, server) = (folder.path(), format!("--bootstrap-server={}", broker.bootstrap()));
+    let run = [&*server, "--duration=1", "--repetitions=2"];
+    fs::create_dir_all(folder.join("out/result.json")).expect("our own folder");
+    assert!(errors(folder, &run).contains("finished loads: 2;"));
+    fs::remove_dir(folder.join("out/result.json")).expect("it is empty");
+    let saved = fs::read_dir(folder.join("out/saved-loads")).expect("kept").flatten();
+    let second = saved.map(|it| it.path()).find(|it| it.to_string_lossy().ends_with("-2.saved"));
+    fs::remove_file(second.expect("the second load")).expect("our own file");
+
+    let resume = [&run[..], &["--resume"]].concat();
+    broker.kill();
+    broker.restart_with(&[("log.flush.interval.messages", "1000")]);
+    let said = errors(folder, &resume);
+    assert!(said.contains("log.flush.interval.messages was 1 and is 1000"), "{said}");
+    assert!(!folder.join("out/result.json").exists());
+}
+
+#[test]
+fn a_leader_injects_faults_and_the_command_leads_if_the_hosts_cannot_be_linked() {
+    let folder = fresh_folder("bench");
+    let (folder, path) = (folder.path(), folder.path().to_str().expect("our own name"));
+    let hosts = ["--ssh=sh ssh", "--hosts=a", "--host-dir", path, "--worker-dir", path, STARTED];
+    fs::write(folder.join("trace"), "0.1\n0.2\n0.3\n").expect("our own folder");
+    let load = ["--duration=1", "--arrivals=trace", "--trace=trace", "--consumers=2"];
+    // The fault ends long after the load, and its time does not count for the CPU figures.
+    let flags = ["--worker-hosts=b,c", "--faults=pause 1 at 900ms for 3s"];
+    let said = errors(folder, &[&hosts[..], &load, &flags].concat());
+    let RunFigures { targets, manifest, .. } = result(folder, &said);
+    assert_eq!((targets[0].delivery.acknowledged, targets[0].faults.len()), (3, 1), "{said}");
+    assert_eq!((&*manifest.host["led_from"], manifest.clocks.len()), ("b", 2));
+    if speed::is_checked() {
+        assert!(targets[0].hosts[0].measured_s < 2.0, "{:?}", targets[0].hosts);
+    }
+
+    // No host has this address, which is reserved for documentation.
+    let said = errors(folder, &[&hosts[..], &load, &["--worker-hosts=b,c=192.0.2.1"]].concat());
+    assert!(
+        said.contains("this machine leads the loads") && said.contains("cannot listen"),
+        "{said}"
+    );
+    assert_eq!(result(folder, &said).targets[0].delivery.acknowledged, 3);
+}
+
+#[test]
+#[ignore = "long: it fills a sixteenth of the host's memory"]
+fn an_idle_target_does_not_keep_the_memory_of_its_last_load() {
+    let folder = fresh_folder("bench");
+    let memory = fs::read_to_string("/proc/meminfo").expect("Linux");
+    let kib: u64 =
+        memory.split_whitespace().nth(1).and_then(|it| it.parse().ok()).expect("MemTotal");
+    let mut command = millrace(binary());
+    command.args([
+        "bench",
+        "run",
+        "--record-size=64k",
+        "--batch-size=512k",
+        "--rate=4000",
+        "--warmup=0",
+    ]);
+    command.args(["--consumer-delay=end", "--subscriptions=3", "--repetitions=2", "--out=out"]);
+    let seconds = format!("--duration={}", (kib / 16).div_ceil(64 * 4_000).max(3));
+    command.args([&seconds, "--targets=millrace+shards=1,millrace+shards=1"]);
+    let output = command.current_dir(folder.path()).output().expect("it starts");
+    let result = result(folder.path(), &String::from_utf8_lossy(&output.stderr));
+    // The first target has the first and the last load.
+    let target = &result.targets[0];
+    let start =
+        target.seconds.iter().rfind(|it| it.at_s == 0).and_then(|it| it.broker_resident_bytes);
+    assert!(start.is_some_and(|bytes| bytes < (kib << 10) / 32), "{start:?} of {kib} KiB");
+}
+
+#[test]
 fn a_load_whose_clients_fail_keeps_the_earlier_ones_for_resuming() {
     let folder = fresh_folder("bench");
     let sizes = ["--vary=record_size_bytes=100,30000", "--topic-config=max.message.bytes=20000"];
@@ -145,6 +220,10 @@ fn a_broker_and_a_worker_run_over_pipes_and_leave_nothing() {
         broker.facts["product"].starts_with("Millrace ") && worker.facts.contains_key("kernel")
     );
     assert!(broker.broker_cpu_s.is_some() && worker.client_cpu_s.is_some());
+    assert!(target.broker.contains_key("I/O backend") && !said.contains("this machine leads"));
+    let manifest = result(folder, &said).manifest;
+    assert_eq!(manifest.host["led_from"], "b");
+    assert!(manifest.command.contains(&"--ssh=sh [hidden]".to_owned()), "{manifest:?}");
     eventually("the hosts to clean up", || (files(&disk) == 1).then_some(()));
 }
 
@@ -154,6 +233,12 @@ fn unusable_hosts_are_named_before_anything_starts() {
     for (flags, expected) in [
         ("--hosts=a,down1,down2", "(No route to host); host down2 cannot be reached"),
         ("--hosts=a --host-dir=missing", "host a has no writable directory missing"),
+        ("--hosts=a --record-size=1GiB --duration=70h", "host a has only "),
+        (
+            "--targets=millrace+log.retention.ms=-1 --record-size=1GiB --duration=70h",
+            "--out has only ",
+        ),
+        ("--targets=millrace,kafka+num.io.thread=16", "num.io.threads"),
         ("--hosts=a,b,c", "cannot reach (pass c=ADDRESS)"),
         ("--hosts=a,b", "the targets need 3"),
         ("--hosts=a,b,a", "names a host twice"),

@@ -246,7 +246,10 @@ fn workers_share_a_load_and_their_histograms_are_one() {
     let clients = ["--producers=3", "--consumers=3", "--subscriptions=2", "--keys=9", secret];
     let (result, _) = measure(out.path(), &[&[PER_CORE, &both], &clients[..]].concat());
     assert_all_delivered(only(&result), 2);
-    assert_eq!(only(&result).end_to_end_latency_us.as_ref().map(|it| it.count), Some(4_000));
+    // On a busy host, the clocks cannot be compared well enough.
+    let page = std::fs::read_to_string(out.path().join("report.html")).expect("a report");
+    let expected = (!page.contains("end-to-end latency is withheld")).then_some(4_000);
+    assert_eq!(only(&result).end_to_end_latency_us.as_ref().map(|it| it.count), expected);
     assert_eq!(result.manifest.clocks.len(), 2);
     assert!(failed(&["bench", "worker"], "").contains("--secret-file"));
 }

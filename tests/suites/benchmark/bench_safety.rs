@@ -60,6 +60,30 @@ fn a_topic_with_only_the_benchmarks_records_needs_no_flag() {
 }
 
 #[test]
+fn a_command_recognizes_its_values_that_are_too_short_for_a_stamp() {
+    let bench = Bench::start();
+    let file = format!("--payload-file={}", bench.save("values.txt", "one\ntwo\n"));
+    let twice = |command: &'static str| [command; 2];
+    for (topic, commands) in [
+        ("a", ["load --record-size=10", "load --record-size=12"]),
+        ("b", twice("load --record-size=2")),
+        ("c", twice("load --payload-monotonic")),
+        ("d", twice("round-trip --record-size=5")),
+        ("e", [&*format!("load {file}"); 2]),
+    ] {
+        for command in commands {
+            done(
+                &bench.broker,
+                &words(&format!("bench {command} --topic={topic} --records=40")),
+                "",
+            );
+        }
+    }
+    let other = format!("bench load --topic=e --records=1 -b {}", bench.broker.bootstrap());
+    assert!(failed(&words(&other), "").contains("--allow-used-topic"));
+}
+
+#[test]
 fn a_terminal_is_asked() {
     let bench = with_orders();
     let answered = |flags: &str, answer| {

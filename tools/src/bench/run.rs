@@ -1,6 +1,7 @@
 //! `millrace bench run`, `sweep`, `tune`, `knee` and `replay`: loads on one or several targets, and
 //! files of what was found.
 
+mod interruption;
 mod replay;
 
 use std::{
@@ -10,11 +11,11 @@ use std::{
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::Command,
-    sync::atomic::Ordering,
     time::{Duration, Instant},
 };
 
 use clap::{Args, ValueEnum};
+use interruption::Interruption;
 use millrace_bench::{
     cleanup::Cleaner,
     hosts::{HostOptions, Hosts},
@@ -37,7 +38,6 @@ use super::{
 use crate::{
     failure::{Failure, Outcome},
     output::Output,
-    signal,
 };
 
 /// The time between two progress lines without a terminal.
@@ -299,20 +299,39 @@ impl Setup {
         Ok((scenario, samples))
     }
 
-    /// Checks the targets and states the volume. Returns whether to run.
-    fn may_write(
+    /// Checks the targets and states the volume. Returns the hosts, if the loads are to run.
+    fn prepare(
         &self,
-        scenario: &Workload,
-        purpose: Purpose,
+        (scenario, purpose): (&Workload, Purpose),
         samples: &Samples,
         campaign: &Campaign,
-    ) -> Outcome<bool> {
+        interruption: &Interruption,
+    ) -> Outcome<Option<Hosts>> {
         let loads = match purpose {
             Purpose::Measure => PlannedLoads::of_run(scenario),
             Purpose::Search(_) => PlannedLoads::of_search(scenario),
             Purpose::Explore(question) => PlannedLoads::of_tuning(scenario, question),
         }?;
-        self.consent.obtain(&loads.check(&self.lineup, samples, campaign)?)
+        let connect = || {
+            interruption.defer(|| {
+                show("preparing");
+                let hosts =
+                    Hosts::connect(&self.hosts, &self.lineup, scenario, &|| interruption.go_on());
+                show("");
+                hosts
+            })
+        };
+        // Perhaps only a worker can reach the cluster.
+        let is_early = self.hosts.has_workers() && !self.consent.dry_run;
+        let mut hosts = if is_early { connect()? } else { Hosts::default() };
+        if self.broker_pid.is_some() {
+            hosts.lead_here();
+        }
+        let found = loads.check_from(&mut hosts, &self.lineup, samples, campaign);
+        if !self.consent.obtain(&found.inspect_err(|_| tell(hosts.notices()))?)? {
+            return Ok(None);
+        }
+        Ok(Some(if is_early { hosts } else { connect()? }))
     }
 
     fn measure(
@@ -339,19 +358,15 @@ impl Setup {
         }
         tell(&notices);
         let mut campaign = self.campaign(scenario)?;
-        if let Some((loads, length)) = plan {
-            let finished = campaign.finished_loads();
-            let left = length.saturating_sub(finished.iter().map(Workload::end).sum());
-            notice!(
-                "millrace: about {} loads on each target, in about {:.1} minutes",
-                (loads as usize).saturating_sub(finished.len()),
-                left.as_secs_f64() / 60.0
-            );
-        }
-        if !self.may_write(scenario, purpose, &samples, &campaign)? {
+        plan.into_iter().for_each(|plan| announce(plan, campaign.finished_loads()));
+        let (plan, interruption) = ((scenario, purpose), Interruption::new()?);
+        let Some(hosts) = self.prepare(plan, &samples, &campaign, &interruption)? else {
             return Ok(());
-        }
-        let found = self.loads(scenario, purpose, samples, &mut campaign);
+        };
+        tell(hosts.notices());
+        notices.extend_from_slice(hosts.notices());
+        let go_on = interruption.defer_for_good();
+        let found = self.loads(plan, samples, &mut campaign, (hosts, &go_on));
         show("");
         let written = found.and_then(|(mut found, is_complete)| {
             tell(&found.result.notices);
@@ -398,34 +413,30 @@ impl Setup {
     /// Returns the result, and whether it has all loads.
     fn loads(
         &self,
-        scenario: &Workload,
-        purpose: Purpose,
+        (scenario, purpose): (&Workload, Purpose),
         samples: Samples,
         campaign: &mut Campaign,
+        (hosts, go_on): (Hosts, &dyn Fn() -> bool),
     ) -> Outcome<(Recorded, bool)> {
-        let is_stopped =
-            signal::flag_with_hangup().map_err(|error| Failure::line(error.to_string()))?;
         show(match scenario.driver {
             Driver::Native => "preparing",
             _ => "preparing; a driver is built on first use, which takes a few minutes",
         });
         let floor = self.fsync_floor.as_ref().map(|it| FloorWriter::create(it, scenario));
         let floor = floor.transpose()?;
-        let go_on = || !is_stopped.load(Ordering::Relaxed);
         let mut launcher = launcher(self.out.join("brokers"))?;
         if let Some(binary) = &self.broker_binary {
             launcher.millrace = binary.canonicalize().map_err(|error| {
                 Failure::line(format!("--broker-binary {}: {error}", binary.display()))
             })?;
         }
-        let hosts = Hosts::connect(&self.hosts, &self.lineup, scenario, &go_on)?;
         if let Some(notice) = build_drivers(scenario, &self.lineup, purpose.question())? {
             show("");
             tell(&[notice]);
         }
         let has_own_cpus = self.cpus == Cpus::Auto;
         let mut targets =
-            Target::all_for(scenario, &self.lineup, &launcher, &hosts, has_own_cpus, &go_on)?;
+            Target::all_for(scenario, &self.lineup, &launcher, &hosts, has_own_cpus, go_on)?;
         if self.has_default_name {
             DEFAULT_NAME.clone_into(&mut targets[0].name);
         }
@@ -467,6 +478,16 @@ impl Purpose {
         let is_complete = runner.is_complete() && found.result.cut_short.is_none();
         Ok((found, is_complete))
     }
+}
+
+/// States how many `loads` of a `length` are left after the `finished` ones.
+fn announce((loads, length): (u32, Duration), finished: &[Workload]) {
+    let left = length.saturating_sub(finished.iter().map(Workload::end).sum());
+    notice!(
+        "millrace: about {} loads on each target, in about {:.1} minutes",
+        (loads as usize).saturating_sub(finished.len()),
+        left.as_secs_f64() / 60.0
+    );
 }
 
 fn tell(notices: &[String]) {

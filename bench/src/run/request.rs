@@ -1,0 +1,84 @@
+//! What a runner asks of a worker about a load. Of the security settings, only the protocol is sent.
+
+use std::{sync::Arc, time::Duration};
+
+use millrace_net::client::{
+    error::{ClientError, Result},
+    security::{PROTOCOL, SecuritySettings},
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::{
+    idle::Disks,
+    job::{Job, SetPosition},
+    observer::BrokerPlace,
+};
+use crate::{
+    accounting::process::Usage,
+    hosts::{Host, Message},
+    scenario::Workload,
+};
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Request {
+    Time,
+    /// The response has the round trip to the first of these brokers.
+    RoundTrip(String),
+    Prepare(Box<Job>, SetPosition),
+    Start {
+        at_ns: i64,
+    },
+    Read,
+    Stop,
+    Status,
+    Checkpoint,
+    Finish,
+    AwaitIdleDisks(Disks, Box<Workload>),
+    /// The response has the host's facts, and the brokers that run elsewhere.
+    Observe(Vec<BrokerPlace>),
+    StartTimers {
+        delay: Duration,
+        warmup: Duration,
+    },
+    Sample(Duration),
+    BacklogCounters(Usage),
+    StopTimers,
+}
+
+impl Request {
+    pub fn send_to<T: DeserializeOwned>(self, host: &Host) -> Result<T> {
+        host.call(&Message::<_>::Load(self), &|| true)
+    }
+
+    /// Returns `None` for a host that fails.
+    pub fn send_to_all<T: DeserializeOwned>(self, hosts: &[Arc<Host>]) -> Vec<Option<T>> {
+        let responses = Host::call_all(hosts, &Message::<_>::Load(self), &|| true);
+        responses.into_iter().map(Result::ok).collect()
+    }
+}
+
+/// The security protocol of a load that has TLS or SASL.
+fn protocol_of(load: &Workload) -> Option<String> {
+    let both = [load.producer_security(), load.consumer_security()];
+    both.iter().find(|it| it.is_secured())?.get(PROTOCOL).map(str::to_owned)
+}
+
+pub(super) fn without_credentials(load: &Workload) -> Workload {
+    let mut settings = SecuritySettings::default();
+    if let Some(protocol) = protocol_of(load) {
+        settings.set_if_known(PROTOCOL, &protocol);
+    }
+    load.with_security(&settings)
+}
+
+/// `load` with a worker's `own` credentials, if it has TLS or SASL.
+pub(super) fn with_credentials(load: &Workload, own: &SecuritySettings) -> Result<Workload> {
+    let Some(protocol) = protocol_of(load) else { return Ok(load.clone()) };
+    if !own.get(PROTOCOL).is_some_and(|it| it.eq_ignore_ascii_case(&protocol)) {
+        return Err(ClientError::invalid(format!(
+            "credentials are not sent to workers; start this worker with a --command-config file \
+             that has {PROTOCOL}={protocol}"
+        )));
+    }
+    Ok(load.with_security(own))
+}
