@@ -8,6 +8,12 @@ pub(crate) const DELAY_TARGET_NS: u64 = 1_500_000_000;
 /// this size waits for the scheduler.
 pub(crate) const BACKLOG_BYTES: u64 = 128 << 10;
 
+/// A round of the executor that takes this many nanoseconds shows that the core has a backlog.
+pub(crate) const BUSY_ROUND_NS: u64 = 100_000;
+
+/// The longest that a commit of only bulk topics waits for such a backlog, in nanoseconds.
+pub(crate) const BULK_GATHER_MAX_NS: u64 = 4_000_000;
+
 /// For how long a volume tells bulk topics from light ones after such a backlog, in ns. This is
 /// also the half-life of a topic's recent bytes.
 pub(crate) const BACKLOG_MEMORY_NS: u64 = 1_000_000_000;

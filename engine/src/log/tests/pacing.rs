@@ -235,3 +235,24 @@ fn a_light_topic_overtakes_the_backlog_of_a_bulk_topic_on_either_route() {
         assert_survives_a_power_cut(world, &logs);
     }
 }
+
+#[test]
+fn only_a_full_core_delays_a_commit_and_only_one_of_bulk_topics() {
+    let steps_of_a_commit = |step_us, has_light| {
+        let (world, logs) = start(4, 32 << 20);
+        let light = [world.open_at(Path::new("/data/light-0"), &Settings::default()).0];
+        commit(&world, &light, 100, &[]);
+        (0..30).for_each(|_| _ = commit(&world, &logs, 40_000, &[]));
+        send_to_each(&world, &logs, 40_000);
+        send_to_each(&world, &light[..usize::from(has_light)], 100);
+        let is_done = |_: &u32| {
+            world.sim.stall(Duration::from_micros(step_us));
+            !world.sim.run(1) || logs.iter().any(is_acknowledged)
+        };
+        (0..1_000).find(is_done).expect("the commit ends")
+    };
+    // 4 ms are 20 steps of 200 µs, and the first step begins the wait.
+    let more = |has_light| steps_of_a_commit(200, has_light) - steps_of_a_commit(50, has_light);
+    assert!((15..=20).contains(&more(false)), "{}", more(false));
+    assert_eq!(more(true), 0);
+}

@@ -241,6 +241,11 @@ impl<E: Env> Journal<E> {
         logs.extend(queue.drain(..).filter_map(|log| log.upgrade()));
     }
 
+    /// Whether a log of a light topic is queued.
+    pub(crate) fn has_light(&self) -> bool {
+        self.has_light.get()
+    }
+
     /// Completes when a log of a light topic is queued.
     pub(crate) async fn until_light_is_queued(&self) {
         self.has_work.wait_for(|| self.has_light.get().then_some(())).await;

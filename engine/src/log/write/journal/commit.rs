@@ -16,9 +16,10 @@ use crate::{
         scheduler::{Grant, IoClass, Request, Shortcut},
     },
     limits::{
-        BACKLOG_BYTES, DIRECT_ALIGNMENT_BYTES, JOURNAL_GATHER_BELOW_BYTES, JOURNAL_GATHER_MAX_NS,
-        JOURNAL_GROUP_BYTES, JOURNAL_RECORD_BYTES, JOURNAL_SMALL_ENTRY_BYTES, LARGE_WRITE_BYTES,
-        REQUEST_COST_MIN_BYTES, SLOW_COMMIT_NS,
+        BACKLOG_BYTES, BULK_GATHER_MAX_NS, BUSY_ROUND_NS, DIRECT_ALIGNMENT_BYTES,
+        JOURNAL_GATHER_BELOW_BYTES, JOURNAL_GATHER_MAX_NS, JOURNAL_GROUP_BYTES,
+        JOURNAL_RECORD_BYTES, JOURNAL_SMALL_ENTRY_BYTES, LARGE_WRITE_BYTES, REQUEST_COST_MIN_BYTES,
+        SLOW_COMMIT_NS,
     },
     log::{
         format::{
@@ -271,17 +272,35 @@ impl<E: Env> Committer<E> {
         if self.kind == JournalKind::Cached || !self.journal().has_queued() {
             return Terms::default();
         }
-        let bulk_bytes = self.journal().bulk_bytes(|log| new_bytes(&log.state.borrow(), self.kind));
+        let most_bytes = (scheduler.window_bytes() / 2).min(JOURNAL_RECORD_BYTES as u64);
+        let bulk_bytes = self.gather_on_full_core(most_bytes, now_ns).await;
         if bulk_bytes < BACKLOG_BYTES {
             let turn = Request::write(IoClass::Commit, 0);
             let grant = if self.takes_turns { Some(scheduler.admit(turn).await) } else { None };
             return Terms { grant, ..Terms::default() };
         }
-        let most_bytes = (scheduler.window_bytes() / 2).min(JOURNAL_RECORD_BYTES as u64);
         let request = Request::write(IoClass::BulkJournal, bulk_bytes.min(most_bytes));
         let grant = race(scheduler.admit(request), self.journal().until_light_is_queued()).await;
         let (_shortcut, bytes) = grant.is_none().then(|| scheduler.shortcut()).unzip();
         Terms { grant, _shortcut, bulk_bytes: bytes.or(Some(most_bytes)) }
+    }
+
+    /// Lets the shard finish the work that it has, until `most_bytes` of bulk topics are queued.
+    /// Larger commits mean fewer responses to consumers, which a full core needs. Returns the
+    /// queued bytes.
+    async fn gather_on_full_core(&self, most_bytes: u64, began_ns: u64) -> u64 {
+        let (env, journal) = (self.volume.env(), self.journal());
+        let mut is_busy = true;
+        loop {
+            let bytes = journal.bulk_bytes(|log| new_bytes(&log.state.borrow(), self.kind));
+            if !is_busy || !(BACKLOG_BYTES..most_bytes).contains(&bytes) || journal.has_light() {
+                return bytes;
+            }
+            let before_ns = env.monotonic_ns();
+            env.yield_now().await;
+            let now_ns = env.monotonic_ns();
+            is_busy = now_ns - before_ns >= BUSY_ROUND_NS && now_ns - began_ns < BULK_GATHER_MAX_NS;
+        }
     }
 
     /// Writes one record and acknowledges its appends.
