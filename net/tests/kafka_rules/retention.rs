@@ -133,7 +133,8 @@ fn a_segment_of_an_open_topic_ends_with_its_time() {
         segments(rig.data(), "orders-0").len() == 2
     });
     let [0, second] = segments(rig.data(), "orders-0")[..] else { panic!("not the first") };
-    assert!((5..next).contains(&second), "{second} of {next}");
+    // The roll ends when its file is ready, which may be after the last append.
+    assert!((5..=next).contains(&second), "{second} of {next}");
 }
 
 /// What a batch of that producer is answered whose sequence number is far ahead.
