@@ -6,8 +6,8 @@ use super::{measurement::Measurement, summary};
 
 /// The notice of a load without those latencies.
 pub const WITHHELD: &str = "end-to-end latency is withheld, because the error of the workers' \
-    clocks is over half of its median, or over 1 % of the records seemed to arrive before they were \
-    due; lead the loads from the workers' network, or use one worker";
+    clocks is over half of its median, or over 1 % of the records seemed to arrive before they \
+    were due; lead the loads from the workers' network, or use one worker";
 
 /// `errors` has that of each client set. A record passes at most two of their clocks.
 pub fn withhold_if_swamped(load: &mut Measurement, errors: impl Iterator<Item = Duration>) {

@@ -208,8 +208,7 @@ fn measure_on_topics(
 ) -> Result<Measurement> {
     let security = scenario.producer_security().build()?;
     let mut admin = security::admin(&target.servers, &security)?;
-    let mut broker = broker::facts(&mut admin, target.broker_pids().first().copied())?;
-    broker.extend(product::runtime(&target.broker_pids()));
+    let broker = broker_facts(&mut admin, &target.broker_pids())?;
     let round_trip = client_sets.first().and_then(|it| it.round_trip_to(&target.servers));
     check_replication(scenario, &mut admin)?;
     let prefix = cleaner.prefix(scenario, &target.servers);
@@ -258,6 +257,13 @@ fn measure_on_topics(
     }
     let topic = topics.into_iter().next().unwrap_or_default();
     Ok(Measurement { topic, broker, round_trip, deleted, deletion_error, ..measured? })
+}
+
+/// What the broker says of itself, and what its processes `pids` run on.
+fn broker_facts(admin: &mut Admin, pids: &[u32]) -> Result<BTreeMap<String, String>> {
+    let mut facts = broker::facts(admin, pids.first().copied())?;
+    facts.extend(product::runtime(pids));
+    Ok(facts)
 }
 
 /// The topics `names` with those of their events, and the `groups`.

@@ -509,6 +509,7 @@ impl<'r> Runner<'r> {
         found.result.preheats.clone_from(&self.preheats);
         found.result.notices.extend(preheat::notice(&self.preheats));
         found.result.notices.extend_from_slice(self.samples.notices());
+        found.result.notices.extend(self.targets.iter().flat_map(Target::notices).cloned());
         found.result.notices.extend(self.campaign.iter().flat_map(|it| it.notices()));
         let own_clocks = || self.client_sets.iter().filter_map(|it| it.clock()).collect();
         found.result.manifest.clocks = self.leader.as_ref().map_or_else(own_clocks, Leader::clocks);

@@ -84,8 +84,8 @@ impl PlannedLoads {
         self.cluster_check(lineup, samples, campaign)?.run()
     }
 
-    /// As [`PlannedLoads::check`], from the leader of `hosts` if they have one. If only this machine
-    /// passes the check, it becomes the leader.
+    /// As [`PlannedLoads::check`], from the leader of `hosts` if they have one. If only this
+    /// machine passes the check, it becomes the leader.
     ///
     /// # Errors
     /// As [`PlannedLoads::check`].

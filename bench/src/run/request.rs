@@ -1,4 +1,4 @@
-//! What a runner asks of a worker about a load. Of the security settings, only the protocol is sent.
+//! What a runner asks of a worker about a load. No credentials are sent.
 
 use std::{sync::Arc, time::Duration};
 

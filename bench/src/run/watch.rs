@@ -56,7 +56,7 @@ pub(super) fn watch_with_events(
 }
 
 /// Takes a sample at each full second, and one when the last record is over. It then waits for the
-/// last fault without samples, so that a slow recovery does not lengthen the time of the CPU figures.
+/// last fault without samples, so that a slow recovery does not count for the CPU figures.
 pub(super) fn watch(
     scenario: &Workload,
     client_sets: &mut [Box<dyn ClientSet>],

@@ -137,13 +137,8 @@ impl Inputs {
         conflicts.extend(ignored.into_iter().chain(narrowed));
         notices.extend(add_keys_for_faults(&mut scenario));
         notices.extend(check_trace(&scenario)?);
-        Ok(Self {
-            view: scenario.clone().released(),
-            scenario,
-            bootstrap_servers,
-            notices,
-            conflicts,
-        })
+        let view = scenario.clone().released();
+        Ok(Self { view, scenario, bootstrap_servers, notices, conflicts })
     }
 
     /// The load.

@@ -7,7 +7,6 @@ use std::{io, path::Path, process::Command};
 
 use millrace_engine::{
     config::{check_setting_name, parse_properties},
-    notice,
     text::{self, FileKind, escape_controls},
 };
 use millrace_net::client::error::{ClientError, Result};
@@ -62,13 +61,17 @@ fn refused(cause: impl std::fmt::Display) -> ClientError {
 
 /// Checks the settings of a target, and adds those of its `config` file and of Kafka's variables.
 /// The run starts Kafka for this many `targets`.
-pub(super) fn resolve(given: Settings<'_>, targets: usize) -> Result<Vec<(String, String)>> {
+pub(super) fn resolve(
+    given: Settings<'_>,
+    targets: usize,
+    notices: &mut Vec<String>,
+) -> Result<Vec<(String, String)>> {
     let variable = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
     let variables = [HEAP_OPTIONS, PERFORMANCE_OPTIONS, OTHER_OPTIONS].into_iter();
     let mut all: Vec<_> = variables.filter_map(variable).filter(|it| !it.1.is_empty()).collect();
     all.push((TARGETS.to_owned(), targets.to_string()));
     for (_, path) in given.iter().filter(|it| it.0 == "config") {
-        all.extend(of_file(path)?);
+        all.extend(of_file(path, notices)?);
     }
     // A later release has settings that this program cannot know.
     let is_later = numbers(version(given))? > numbers(kafka::VERSION)?;
@@ -92,7 +95,7 @@ pub(super) fn resolve(given: Settings<'_>, targets: usize) -> Result<Vec<(String
 }
 
 /// The settings of a `server.properties`, without those that the benchmark must choose.
-fn of_file(path: &str) -> Result<Vec<(String, String)>> {
+fn of_file(path: &str, notices: &mut Vec<String>) -> Result<Vec<(String, String)>> {
     let text = text::read(Path::new(path), FileKind::Properties).map_err(refused)?;
     let properties = parse_properties(&text);
     let properties = properties.map_err(|(line, why)| refused(format!("{path}:{line}: {why}")))?;
@@ -105,10 +108,8 @@ fn of_file(path: &str) -> Result<Vec<(String, String)>> {
         (unknown.map(|it| it.printable_name()).collect(), "Kafka may not know"),
     ] {
         if !names.is_empty() {
-            notice!(
-                "millrace: {}",
-                escape_controls(&format!("{path}: {remark} {}", names.join(", ")))
-            );
+            let notice = format!("{path}: {remark} {}", names.join(", "));
+            notices.push(escape_controls(&notice).into_owned());
         }
     }
     Ok(kept.into_iter().map(|it| (it.name, it.value)).collect())
@@ -135,8 +136,8 @@ fn default_heap_mib(memory_bytes: u64, nodes: u64) -> u64 {
     ((memory_bytes >> 20) / HEAP_SHARE / nodes).clamp(HEAP_MIN_MIB, HEAP_MAX_MIB)
 }
 
-/// Formats `folder` for one of `nodes` nodes on this host. It removes the files of a deleted topic at
-/// once, not a minute later in another's load.
+/// Formats `folder` for one of `nodes` nodes on this host. It removes the files of a deleted topic
+/// at once, not a minute later in another's load.
 pub(super) fn command(
     (port, nodes): (u16, usize),
     folder: &Path,
@@ -178,8 +179,10 @@ mod tests {
     #[test]
     fn a_file_comes_before_the_settings_and_mistakes_are_refused() {
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/kafka/server.properties");
-        let all = resolve(&[("num.io.threads", "2"), ("config", file), ("heap", "2g")], 1);
+        let notices = &mut Vec::new();
+        let all = resolve(&[("num.io.threads", "2"), ("config", file), ("heap", "2g")], 1, notices);
         let all = all.expect("valid");
+        assert!(notices.concat().contains("log.dirs"), "{notices:?}");
         let all: Vec<_> = all.iter().map(|it| (&*it.0, &*it.1)).collect();
         let names = ["num.io.threads", "num.replica.fetchers", "log.dirs", HEAP_OPTIONS];
         let values = names.map(|name| last(&all, name));
@@ -193,9 +196,9 @@ mod tests {
             (("heap", "6"), "heap=6g"),
             (("config", "/missing"), "/missing"),
         ] {
-            let error = resolve(&[setting], 1).expect_err("a mistake").to_string();
+            let error = resolve(&[setting], 1, notices).expect_err("a mistake").to_string();
             assert!(error.contains(hint), "{error}");
         }
-        assert!(resolve(&[("version", "9.0.0"), ("some.new.setting", "1")], 1).is_ok());
+        assert!(resolve(&[("version", "9.0.0"), ("some.new.setting", "1")], 1, notices).is_ok());
     }
 }

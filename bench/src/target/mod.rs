@@ -84,6 +84,8 @@ pub struct Target {
     hosts: Vec<Arc<Host>>,
     /// The CPUs that its processes are kept on; none if they share all with the clients.
     pub(crate) cpus: Vec<usize>,
+    /// What the user should know about its settings.
+    notices: Vec<String>,
 }
 
 /// What another host must know to put a load on a target.
@@ -163,14 +165,21 @@ pub(crate) fn nodes_of(word: &str) -> Option<usize> {
 }
 
 /// The checked settings of a word of `--targets`.
-fn settings_of(word: &str, lineup: &Lineup, startup: Startup<'_>) -> Result<Vec<(String, String)>> {
+fn settings_of(
+    word: &str,
+    lineup: &Lineup,
+    startup: Startup<'_>,
+    notices: &mut Vec<String>,
+) -> Result<Vec<(String, String)>> {
     let parts = target_parts(word);
     let mut parts = parts.iter().map(String::as_str);
     let started = parts.next().and_then(product_of);
     let given = parts.map(|part| setting("--targets", part)).collect::<Result<Vec<_>>>()?;
     let settings = [startup.scenario.map(for_faults::settings).unwrap_or_default(), given].concat();
     match started {
-        Some((Product::Kafka, _)) => return kafka::resolve(&settings, lineup.kafka_targets()),
+        Some((Product::Kafka, _)) => {
+            return kafka::resolve(&settings, lineup.kafka_targets(), notices);
+        }
         Some((Product::Millrace, _)) => millrace::check_names(&settings)?,
         None => {}
     }
@@ -195,6 +204,7 @@ impl Target {
             started_remotely: None,
             hosts: Vec::new(),
             cpus: Vec::new(),
+            notices: Vec::new(),
         }
     }
 
@@ -280,10 +290,14 @@ impl Target {
         startup: Startup<'_>,
     ) -> Result<Vec<Self>> {
         // A mistake in the last target is found before the first starts.
-        let checked =
-            lineup.targets.iter().map(|word| Ok((word, settings_of(word, lineup, startup)?)));
-        let checked = checked.collect::<Result<Vec<_>>>()?.into_iter();
-        let opened = checked.map(|(word, settings)| Self::open(word, &settings, launcher, startup));
+        let checked = lineup.targets.iter().map(|word| {
+            let mut notices = Vec::new();
+            Ok((word, settings_of(word, lineup, startup, &mut notices)?, notices))
+        });
+        let opened =
+            checked.collect::<Result<Vec<_>>>()?.into_iter().map(|(word, given, notices)| {
+                Ok(Self { notices, ..Self::open(word, &given, launcher, startup)? })
+            });
         let mut targets = opened.collect::<Result<Vec<_>>>()?;
         if targets.is_empty() {
             let prometheus = Endpoint::of(lineup);
@@ -325,6 +339,10 @@ impl Target {
         };
         let preheat_s = if product == Product::Kafka { JVM_PREHEAT_S } else { 0 };
         Ok(Self { preheat_s, is_new_jvm: product == Product::Kafka, ..target? })
+    }
+
+    pub(crate) fn notices(&self) -> &[String] {
+        &self.notices
     }
 
     /// The target for a host that reaches it at `servers`.

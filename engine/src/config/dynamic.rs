@@ -253,8 +253,19 @@ impl BrokerConfig {
             .collect()
     }
 
+    /// The warning if this broker has the dynamic setting `name`, but not the listener in it. The
+    /// settings of another broker may be for a listener that only that broker has.
+    pub(crate) fn unknown_listener(&self, name: &str) -> Option<String> {
+        let DynamicSettings { all, own } = self.dynamic();
+        let applies = own.contains_key(name) || all.contains_key(name);
+        (applies && self.lacks_listener_of(name)).then(|| {
+            let name = escape_controls(name);
+            format!("{name} has no effect, because this broker has no such listener for clients")
+        })
+    }
+
     /// Whether `name` limits the connections of a listener that this broker does not have.
-    pub(crate) fn lacks_listener_of(&self, name: &str) -> bool {
+    fn lacks_listener_of(&self, name: &str) -> bool {
         limited_listener(name).is_some_and(|name| self.listeners.iter().all(|it| it.name != name))
     }
 }

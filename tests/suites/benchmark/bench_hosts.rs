@@ -5,6 +5,7 @@
 use std::{
     fs,
     io::{BufRead, BufReader, Read},
+    os::unix::fs::PermissionsExt,
     path::Path,
     process::{Child, Command, Stdio},
 };
@@ -13,7 +14,7 @@ use millrace_bench::result::RunFigures;
 use millrace_tests::{
     broker::{Broker, Options, binary, fresh_folder, millrace},
     cluster::{Cluster, eventually},
-    kernel, speed,
+    kernel,
 };
 
 const SECRET: &str = concat!("--secret-file=", env!("CARGO_MANIFEST_DIR"), "/../rustfmt.toml");
@@ -138,30 +139,41 @@ fn a_run_is_not_resumed_on_a_broker_that_has_changed() {
     assert!(!folder.join("out/result.json").exists());
 }
 
-#[test]
-fn a_leader_injects_faults_and_the_command_leads_if_the_hosts_cannot_be_linked() {
-    let folder = fresh_folder("bench");
-    let (folder, path) = (folder.path(), folder.path().to_str().expect("our own name"));
+/// Sends three records to a broker on another host, and returns what the command said.
+fn run_a_trace(folder: &Path, more: &[&str]) -> String {
+    let path = folder.to_str().expect("our own name");
     let hosts = ["--ssh=sh ssh", "--hosts=a", "--host-dir", path, "--worker-dir", path, STARTED];
     fs::write(folder.join("trace"), "0.1\n0.2\n0.3\n").expect("our own folder");
     let load = ["--duration=1", "--arrivals=trace", "--trace=trace", "--consumers=2"];
-    // The fault ends long after the load, and its time does not count for the CPU figures.
-    let flags = ["--worker-hosts=b,c", "--faults=pause 1 at 900ms for 3s"];
-    let said = errors(folder, &[&hosts[..], &load, &flags].concat());
+    errors(folder, &[&hosts[..], &load, more].concat())
+}
+
+#[test]
+#[ignore = "long: it needs an idle host, to inject its fault within a second"]
+fn a_leader_injects_faults_and_a_late_recovery_does_not_count_for_the_cpu_figures() {
+    let folder = fresh_folder("bench");
+    let (folder, slow) = (folder.path(), folder.path().join("slow"));
+    let script = format!("#!/bin/sh\nsleep 3\nexec '{}' \"$@\"\n", binary().display());
+    fs::write(&slow, script).expect("our own folder");
+    fs::set_permissions(&slow, fs::Permissions::from_mode(0o755)).expect("our own file");
+    let flags = ["--worker-hosts=b,c", "--faults=kill 1 at 900ms for 50ms", "--broker-binary=slow"];
+    let said = run_a_trace(folder, &flags);
     let RunFigures { targets, manifest, .. } = result(folder, &said);
     assert_eq!((targets[0].delivery.acknowledged, targets[0].faults.len()), (3, 1), "{said}");
     assert_eq!((&*manifest.host["led_from"], manifest.clocks.len()), ("b", 2));
-    if speed::is_checked() {
-        assert!(targets[0].hosts[0].measured_s < 2.0, "{:?}", targets[0].hosts);
-    }
+    assert!(targets[0].hosts[0].measured_s < 2.0, "{:?}", targets[0].hosts);
+}
 
+#[test]
+fn the_command_leads_if_the_hosts_cannot_be_linked() {
+    let folder = fresh_folder("bench");
     // No host has this address, which is reserved for documentation.
-    let said = errors(folder, &[&hosts[..], &load, &["--worker-hosts=b,c=192.0.2.1"]].concat());
+    let said = run_a_trace(folder.path(), &["--worker-hosts=b,c=192.0.2.1"]);
     assert!(
         said.contains("this machine leads the loads") && said.contains("cannot listen"),
         "{said}"
     );
-    assert_eq!(result(folder, &said).targets[0].delivery.acknowledged, 3);
+    assert_eq!(result(folder.path(), &said).targets[0].delivery.acknowledged, 3);
 }
 
 #[test]

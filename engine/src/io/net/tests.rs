@@ -457,7 +457,9 @@ fn an_ended_shard_leaves_no_descriptor_open() {
                 shard.env.sleep(Duration::from_millis(5)).await;
             },
             |address| {
-                let streams = [(); 5].map(|()| TcpStream::connect(address).expect("listening"));
+                // The shard may have ended before the last two connect.
+                let streams = [(); 5].map(|()| TcpStream::connect(address));
+                assert!(streams[..3].iter().all(std::io::Result::is_ok), "{streams:?}");
                 thread::sleep(Duration::from_millis(20));
                 drop(streams);
             },

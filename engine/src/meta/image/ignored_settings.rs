@@ -7,7 +7,6 @@ use crate::{
     config::{BrokerConfig, Scope, ignored_change},
     limits::BROKER_CHANGES_MAX,
     meta::records::record::MetaRecord,
-    text::escape_controls,
 };
 
 /// The ignored settings that this process has reported.
@@ -26,16 +25,8 @@ impl IgnoredSettings {
             MetaRecord::GroupConfigChanged { overrides, .. } => (Scope::Group, overrides),
             _ => return,
         };
-        // The settings of another broker may be for a listener that only it has.
-        let dynamic = config.dynamic();
-        let is_own = |name: &str| dynamic.own.contains_key(name) || dynamic.all.contains_key(name);
-        let warning = |name: &String| match is_own(name) && config.lacks_listener_of(name) {
-            true => Some(format!(
-                "{} has no effect, because this broker has no such listener for clients",
-                escape_controls(name)
-            )),
-            false => ignored_change(scope, name),
-        };
+        let warning =
+            |name: &String| config.unknown_listener(name).or_else(|| ignored_change(scope, name));
         for warning in overrides.keys().filter_map(warning) {
             // Clients can invent any number of names.
             if self.reported.len() < BROKER_CHANGES_MAX && self.reported.insert(warning.clone()) {

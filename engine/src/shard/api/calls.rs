@@ -157,12 +157,10 @@ impl<E: Env> Partition<E> {
             {
                 Err(Failure::Busy)
             }
-            Call::Earliest => self
-                .tier()
-                .search()
-                .earliest()
-                .await
-                .map(|(start, epoch)| self.position(start, epoch)),
+            Call::Earliest => {
+                let (start, epoch) = self.tier().search().earliest().await?;
+                Ok(self.position(start, epoch))
+            }
             Call::Latest | Call::LatestStable => Ok(self.position(end, None)),
             Call::AtTimestamp | Call::StableAtTimestamp => {
                 Ok(self.found(self.tier().search().offset_for_timestamp(argument, end).await?, end))

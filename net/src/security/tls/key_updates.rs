@@ -1,10 +1,10 @@
 //! Lets a peer repeat its key update of TLS 1.3, as Java does.
 //!
 //! Once Java has read its limit of bytes under one key, it queues a KeyUpdate for each further
-//! record that it reads, until it sees the answer. A large fetch response can cause hundreds. rustls
-//! ends a connection at the 33rd in a row, and has no setting for that, but it counts again from
-//! each record of application data. So a session hands rustls an empty record of its own now and
-//! then, and the decrypter leaves that record out of the sequence. rustls's own ciphers still
+//! record that it reads, until it sees the answer. A large fetch response can cause hundreds.
+//! rustls ends a connection at the 33rd in a row, and has no setting for that, but it counts again
+//! from each record of application data. So a session hands rustls an empty record of its own now
+//! and then, and the decrypter leaves that record out of the sequence. rustls's own ciphers still
 //! authenticate every byte that the peer has sent.
 
 use std::{cell::Cell, sync::LazyLock};

@@ -1,4 +1,4 @@
-//! One TLS connection without I/O: bytes go in, and bytes come out. rustls does all of the protocol.
+//! One TLS connection without I/O: bytes go in, and bytes come out. rustls runs the protocol.
 
 use std::{
     io::{self, BufRead, IoSlice, Write},

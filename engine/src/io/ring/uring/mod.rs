@@ -143,8 +143,8 @@ impl Uring {
         port: Option<BorrowedFd<'_>>,
         timeout: Duration,
     ) -> io::Result<()> {
-        // The kernel signals only the first of a list of deferred work, so the list is emptied after
-        // the signal is turned on.
+        // The kernel signals only the first of a list of deferred work, so the list is emptied
+        // after the signal is turned on.
         self.uring.borrow_mut().completion().enable_eventfd();
         let slept = self.enter().and_then(|()| match self.has_results() {
             true => Ok(false),
