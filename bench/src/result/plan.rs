@@ -19,7 +19,8 @@ pub struct Lineup {
     pub bootstrap_server: Option<String>,
     /// Comma-separated targets to measure one after another: HOST:PORT, or `millrace` or `kafka` to
     /// start a broker for the run, or `millrace-3` or `kafka-3` to start three nodes; add settings
-    /// as in `millrace+shards=1` or `kafka+num.io.threads=2`
+    /// as in `millrace+shards=1` or `kafka+num.io.threads=2`; Kafka also takes `+version=3.9.1`,
+    /// `+heap=6g` and `+config=FILE`
     #[arg(long, value_name = "TARGET", value_delimiter = ',')]
     pub targets: Vec<String>,
     /// Seconds of unmeasured load on each target before the run [default: a `kafka` started for the

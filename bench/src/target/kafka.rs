@@ -77,7 +77,7 @@ pub(super) fn resolve(
     let is_later = numbers(version(given))? > numbers(kafka::VERSION)?;
     for &(name, value) in given.iter().filter(|it| it.0 != "config") {
         all.push(match name {
-            "heap" => match quantity::bytes(value).map_err(refused)? >> 20 {
+            "heap" => match quantity::bytes(value).unwrap_or(0) >> 20 {
                 ..128 => return Err(refused("heap must be at least 128m, such as heap=6g")),
                 mib => (HEAP_OPTIONS.to_owned(), format!("-Xms{mib}m -Xmx{mib}m")),
             },

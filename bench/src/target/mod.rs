@@ -186,6 +186,17 @@ fn settings_of(
     Ok(settings.iter().map(|it| (it.0.to_owned(), it.1.to_owned())).collect())
 }
 
+impl Lineup {
+    /// Checks the settings of the targets without starting any.
+    ///
+    /// # Errors
+    /// If a target has an invalid setting.
+    pub fn check_settings(&self) -> Result<()> {
+        let check = |word: &String| settings_of(word, self, Startup::here(&|| true), &mut vec![]);
+        self.targets.iter().try_for_each(|word| check(word).map(drop))
+    }
+}
+
 impl Target {
     fn at(servers: &str) -> Self {
         // Kafka's clients ignore a listener name in front of an address.

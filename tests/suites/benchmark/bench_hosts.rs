@@ -251,6 +251,7 @@ fn unusable_hosts_are_named_before_anything_starts() {
             "--out has only ",
         ),
         ("--targets=millrace,kafka+num.io.thread=16", "num.io.threads"),
+        ("--targets=kafka+heap=lots --dry-run", "heap=6g"),
         ("--hosts=a,b,c", "cannot reach (pass c=ADDRESS)"),
         ("--hosts=a,b", "the targets need 3"),
         ("--hosts=a,b,a", "names a host twice"),

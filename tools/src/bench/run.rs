@@ -321,6 +321,9 @@ impl Setup {
                 hosts
             })
         };
+        if self.consent.dry_run {
+            self.lineup.check_settings()?;
+        }
         // Perhaps only a worker can reach the cluster.
         let is_early = self.hosts.has_workers() && !self.consent.dry_run;
         let mut hosts = if is_early { connect()? } else { Hosts::default() };
