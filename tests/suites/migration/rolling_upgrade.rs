@@ -1,12 +1,12 @@
 //! A secured cluster is upgraded node by node under load, and taken back, with no failed write.
 
 use std::{
-    env, fs,
+    fs,
     io::Write,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::{
-        Arc, OnceLock,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     thread::{self, JoinHandle},
@@ -17,69 +17,19 @@ use millrace_tests::{
     broker::{binary, fresh_folder, millrace},
     cluster::{Cluster, Node, eventually},
     cluster_admin::STEADY,
-    command, install,
+    command,
     kernel::{self, Signal},
     pki::Authority,
     speed::TIMEOUT,
 };
 use tempfile::TempDir;
 
+use super::releases::Release;
+
 const PARTITIONS: usize = 3;
 /// The number of transactional IDs.
 const IDS: usize = 3;
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
-
-/// The first release that had clusters.
-fn old_binary() -> &'static Path {
-    static BINARY: OnceLock<PathBuf> = OnceLock::new();
-    BINARY.get_or_init(|| release("MILLRACE_TEST_OLD_BIN", "release", "b0f9e66"))
-}
-
-/// Release 0.2.0, the only one whose highest protocol level is 4.
-fn level_4_binary() -> PathBuf {
-    release("MILLRACE_TEST_LEVEL_4_BIN", "level-4-release", "2aa82950")
-}
-
-/// Release 0.3.0, which has an earlier protocol level.
-fn previous_binary() -> PathBuf {
-    release("MILLRACE_TEST_PREVIOUS_BIN", "previous-release", "666ffee5")
-}
-
-/// Release 0.4.0, which has protocol level 8.
-fn latest_binary() -> PathBuf {
-    release("MILLRACE_TEST_LATEST_BIN", "latest-release", "c9204b9d")
-}
-
-/// `.ci/long` runs this first, so that no other test competes with the builds.
-#[test]
-#[ignore = "long: builds four earlier releases"]
-fn the_earlier_releases_build_and_run() {
-    for release in [old_binary(), &level_4_binary(), &previous_binary(), &latest_binary()] {
-        let version = install::output(Command::new(release).arg("--version")).expect("it runs");
-        assert!(version.starts_with("millrace "), "{version}");
-    }
-}
-
-/// The binary that `variable` names, or else that of `commit`, which is built once into the cache.
-fn release(variable: &str, folder: &str, commit: &str) -> PathBuf {
-    env::var_os(variable).map(PathBuf::from).unwrap_or_else(|| {
-        let home = install::cache(folder).expect("a cache");
-        install::once(&home, commit, |home| build_release(home, commit)).expect("it is built");
-        home.join("millrace")
-    })
-}
-
-fn build_release(home: &Path, commit: &str) -> install::Outcome<()> {
-    let (archive, source) = (home.join("source.tar"), home.join("source"));
-    let mut git = Command::new("git");
-    git.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
-    install::run(git.args(["archive", "--prefix=source/", "-o"]).arg(&archive).arg(commit))?;
-    install::run(Command::new("tar").arg("-xf").arg(&archive).current_dir(home))?;
-    let build = ["build", "--locked", "--package=millrace", "--target-dir=target"];
-    install::run(install::cargo().args(build).current_dir(&source))?;
-    fs::rename(source.join("target/debug/millrace"), home.join("millrace"))?;
-    Ok(fs::remove_file(archive).and_then(|()| fs::remove_dir_all(source))?)
-}
 
 fn launch_as(node: &mut Node, program: &Path) {
     // The launcher is followed by the new binary, which `shift` drops.
@@ -349,23 +299,33 @@ fn upgrade_under_load(release: &Path, peer_protocol: &str) {
     });
 }
 
-#[test]
-#[ignore = "long: builds the latest release; needs kcat"]
-fn nodes_go_from_the_latest_release_to_this_build_and_back_under_load() {
-    let latest = latest_binary();
-    under_load(&latest, "SSL", ["2", "3", "2"], |secured| {
+/// The release must have protocol level 8.
+fn upgrade_and_downgrade(release: &Path) {
+    under_load(release, "SSL", ["2", "3", "2"], |secured| {
         secured.restart(&[1, 2, 3], binary());
         secured.assert_all_nodes_run(binary());
-        secured.wait_until_it_says("cluster status", "Protocol:    level 8\n");
-        secured.restart(&[3, 1, 2], &latest);
-        secured.assert_all_nodes_run(&latest);
+        secured.wait_until_it_says("cluster status", "Protocol:    level 8;");
+        secured.restart(&[3, 1, 2], release);
+        secured.assert_all_nodes_run(release);
     });
 }
 
 #[test]
-#[ignore = "long: builds the previous release; needs kcat"]
+#[ignore = "long: builds the latest release; needs kcat"]
+fn nodes_go_from_the_latest_release_to_this_build_and_back_under_load() {
+    upgrade_and_downgrade(&Release::V0_5.binary());
+}
+
+#[test]
+#[ignore = "long: builds an earlier release; needs kcat"]
+fn nodes_skip_a_release_and_go_back_under_load() {
+    upgrade_and_downgrade(&Release::V0_4.binary());
+}
+
+#[test]
+#[ignore = "long: builds an earlier release; needs kcat"]
 fn an_upgrade_can_be_undone_under_load_until_it_is_finalized() {
-    let previous = previous_binary();
+    let previous = Release::V0_3.binary();
     under_load(&previous, "SSL", ["2", "3", "2"], |secured| {
         let finalize = "cluster finalize-upgrade";
         secured.restart(&[1, 2, 3], binary());
@@ -381,7 +341,7 @@ fn an_upgrade_can_be_undone_under_load_until_it_is_finalized() {
         assert!(secured.cluster.node(3).stop(Signal::Terminate).success());
         secured.wait_until_it_says(finalize, "Node 3 does not respond");
         secured.cluster.node(3).start();
-        secured.wait_until_it_says(finalize, "Raised the protocol level from 7 to 8.");
+        secured.wait_until_it_says(finalize, "Raised the protocol level from 7 to 9.");
         // Transactions now take other links.
         secured.restart(&[1], binary());
 
@@ -399,17 +359,17 @@ fn an_upgrade_can_be_undone_under_load_until_it_is_finalized() {
 #[test]
 #[ignore = "long: builds an earlier release; needs kcat"]
 fn nodes_that_use_certificates_are_upgraded_under_load() {
-    upgrade_under_load(old_binary(), "SSL");
+    upgrade_under_load(&Release::FIRST_CLUSTERS.binary(), "SSL");
 }
 
 #[test]
 #[ignore = "long: builds an earlier release; needs kcat"]
 fn nodes_that_use_scram_are_upgraded_under_load() {
-    upgrade_under_load(old_binary(), "SASL_SSL");
+    upgrade_under_load(&Release::FIRST_CLUSTERS.binary(), "SASL_SSL");
 }
 
 #[test]
 #[ignore = "long: builds an earlier release; needs kcat"]
 fn nodes_of_protocol_level_4_are_upgraded_under_load() {
-    upgrade_under_load(&level_4_binary(), "SSL");
+    upgrade_under_load(&Release::V0_2.binary(), "SSL");
 }
