@@ -3,6 +3,7 @@
 # Kafka, which does not fsync. Records have 1 KiB. Each server has one core and default settings.
 #
 #   growing     maximum on growing logs: 1, 12 and 200 keyed partitions, and 12 at 64 KiB batches
+#   maximum     two of those loads: 1 partition, and 12 at 64 KiB batches
 #   retention   maximum of 12 partitions under retention, at 16 and 64 KiB, and its device bytes
 #   sparse      device bytes of 5 MB/s to 500 keyed partitions
 #   keyed       CPU of 50,000 keyed records/s in 100 partitions
@@ -14,7 +15,7 @@
 # In `latency` and at 64 KiB in `growing`, the server `unsynced` is Millrace without fsync. In
 # `backlog`, `uncached` is Millrace without its record cache, so it reads from the disk.
 #
-# Without a row, all run, in about 35 minutes. Each run is added to OUT/runs.tsv, with the device's
+# Without a row, all but `maximum` run, in about 35 minutes. Each run is added to OUT/runs.tsv, with the device's
 # requests, flushes, bytes and idle time and the server's page faults, all after the warm-up. The
 # device's counters include other programs. OUT/ratios.tsv has the medians of all runs in OUT, with
 # their aims. Only `tls` and `backlog` read their records back.
@@ -25,7 +26,8 @@
 #   MILLRACE_BIN   an optimized build, for the load and the sink (`millrace` on the PATH)
 #   BROKER_BIN     the Millrace to measure, if it is another
 #   EARLIER_BIN    an earlier build, which takes its turn in every row
-#   KAFKA=0        leaves Kafka out. PREHEAT (60 s) is its load before the first comparison.
+#   KAFKA=0        leaves Kafka out. PREHEAT (60 s) is its load before the first comparison,
+#                  and KAFKA_HEAP (1g) its heap.
 #   RUNS, DURATION (3 of 5 s), and for `retention` and `sparse` LONG_RUNS, LONG_DURATION (1 of
 #                  12 times DURATION)
 #   WARMUP         seconds before each run, in which a new broker takes its buffers (4)
@@ -38,12 +40,13 @@ set -euo pipefail
 # shellcheck source=bench/harness.sh
 source "$(dirname "$(realpath "$0")")/harness.sh"
 export LC_ALL=C
-known='growing|retention|sparse|keyed|latency|compressed|tls|backlog'
+by_default='growing|retention|sparse|keyed|latency|compressed|tls|backlog'
+known="$by_default|maximum"
 usage="usage: ceiling.sh OUT [$known]..."
 [[ ${1:--} != -* ]] || fail "$usage"
 out=$1
 shift
-read -ra rows <<< "${*:-${known//|/ }}"
+read -ra rows <<< "${*:-${by_default//|/ }}"
 for name in "${rows[@]}"; do [[ $name =~ ^($known)$ ]] || fail "$usage"; done
 millrace=${MILLRACE_BIN:-millrace} port=${PORT:-9792} preheat=${PREHEAT:-60} factor=${FACTOR:-32}
 runs=${RUNS:-3} duration=${DURATION:-5} warmup=${WARMUP:-4}
@@ -95,6 +98,7 @@ prepare_kafka() {
     "listeners=PLAINTEXT://127.0.0.1:$port,CONTROLLER://127.0.0.1:$((port + 1)),SSL://$kafka_tls" \
     listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL
   local kinds=(plain) step kind flags
+  [[ ${rows[*]} != *maximum* ]] || kinds+=(large)
   [[ ${rows[*]} != *tls* ]] || kinds+=(tls)
   [[ ${rows[*]} != *compressed* ]] || kinds+=(lz4 zstd)
   [[ ! ${rows[*]} =~ latency|keyed ]] || kinds+=(paced)
@@ -102,6 +106,7 @@ prepare_kafka() {
     kind=${kinds[step % ${#kinds[@]}]}
     case $kind in
       plain) flags=(-b "${address[Kafka]}" --mode saturate --consumers 1) ;;
+      large) flags=(-b "${address[Kafka]}" "${maximum[@]}" --batch-size 64k) ;;
       paced) flags=(-b "${address[Kafka]}" "${unread[@]}" --rate 20000 --linger-ms 0) ;;
       tls) flags=(-b "$kafka_tls" "${secured[@]}") ;;
       *) flags=(-b "${address[Kafka]}" --mode saturate "${json[@]}" --compression-type "$kind") ;;
@@ -198,6 +203,13 @@ growing() {
     "${maximum[@]}" --batch-size 64k
   # With 200 fsyncs per commit, fresh files cannot be the faster ceiling.
   alternate "$runs" "${servers[@]}" -- measure growing-200 200 "${maximum[@]}" --keys 10000
+}
+
+maximum() {
+  prepare_kafka
+  alternate "$runs" "${ours[@]}" sink-fresh-12 "${kafka[@]}" -- measure growing-12-64k 12 \
+    "${maximum[@]}" --batch-size 64k
+  alternate "$runs" "${ours[@]}" sink-fresh-1 "${kafka[@]}" -- measure growing-1 1 "${maximum[@]}"
 }
 
 # The warm-up covers two retention checks and the delay of a deletion.

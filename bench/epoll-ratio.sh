@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compares the maximum throughput of the epoll backend with that of io_uring, in alternating runs of
-# 3 s after 1 s of warm-up. The load is that of against-kafka.sh: the native driver with records of
+# 3 s after 1 s of warm-up. The load is the native driver with records of
 # 1 KiB, acks=all and 12 partitions, and an fsync before each acknowledgement.
 #
 # Prints each backend's median, range and spread (range / median), and the ratio of the medians.

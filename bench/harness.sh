@@ -177,8 +177,10 @@ format_kafka() {
     fail "cannot format the directory of $1: $(tail "$logs/kafka-format.log")"
 }
 
+# Name. KAFKA_HEAP (1g) is the size of its heap.
 launch_kafka() {
-  start "$1" "${on_broker[@]}" "${tuned_java[@]}" -Xms1g -Xmx1g kafka.Kafka "$work/$1.properties"
+  start "$1" "${on_broker[@]}" "${tuned_java[@]}" -Xm{s,x}"${KAFKA_HEAP:-1g}" kafka.Kafka \
+    "$work/$1.properties"
 }
 
 wait_for_kafka() {

@@ -1,17 +1,16 @@
 #!/usr/bin/env bash
-# Measures everything in docs/performance.md, with runs that are short enough for one hour.
-# The first run takes four minutes more, to build the librdkafka driver.
+# Measures everything in docs/performance.md, in under two hours.
 #
-#   performance.sh OUT [SECTION...]   runs these sections, or all
+#   performance.sh OUT [SECTION...]   runs these sections, or all that the page cites
 #   performance.sh --list             prints each section's planned seconds and its command
 #
 # A section replaces the folder OUT/SECTION with its results, and saves what it printed there in
 # output.txt. Its command is added to OUT/commands.txt, and its planned and real duration to
 # OUT/sections.tsv. After a section fails, the others still run, and the exit code is 1.
 #
-# Needs what the sections' scripts need: Java 17, Maven, cargo, jq, openssl, curl, SeaweedFS,
-# Python's confluent-kafka, 30 GB under OUT, root for `cuts` and `busy-disk`, and the programs of
-# `cargo build --release --workspace` on the PATH. MILLRACE_BIN names another `millrace`.
+# Needs Java 17, Maven, jq, openssl, Python's confluent-kafka, 30 GB under OUT, and the programs of
+# `cargo build --release --workspace` on the PATH. The further sections also need cargo, curl and
+# SeaweedFS, and root for `cuts` and `busy-disk`. MILLRACE_BIN names another `millrace`.
 # Variables in the environment, such as RUNS=5 or PREHEAT=60, override those of the plan.
 set -euo pipefail
 # shellcheck source=bench/harness.sh
@@ -22,6 +21,25 @@ declare -A planned_s=() commands=()
 # Section, seconds on two idle cores, variables and command. OUT stands for the section's folder.
 plan() { sections+=("$1") planned_s[$1]=$2 commands[$1]=${*:3}; }
 
+bench='millrace bench run --out OUT'
+settled='--preheat-limit 300'
+paced="$bench --targets millrace,kafka $settled --linger-ms 0 --duration 60 --repetitions 5"
+checks=log.retention.check.interval.ms=15000
+
+plan latency-1k 780 "$paced" --rate 1k
+plan latency-10k 780 "$paced" --rate 10k
+plan capacity 1000 "$bench" capacity --targets millrace,kafka "$settled" --duration 8 --repetitions 5
+plan retention 720 "$bench" --targets millrace+$checks,kafka+$checks "$settled" --rate 50k \
+  --partitions 3 --batch-size 64k --topic-config retention.bytes=268435456 --duration 300
+plan maximum 850 RUNS=5 DURATION=20 WARMUP=2 PREHEAT=120 KAFKA_HEAP=6g ceiling.sh OUT maximum
+plan epoll 260 "$bench" --targets millrace+millrace.io.backend=epoll,millrace --rate 10k \
+  --linger-ms 0 --vary mode=paced,saturate --warmup 1 --duration 10 --repetitions 5
+plan production-day 1700 "$bench" production-day --targets millrace-3,kafka-3 "$settled"
+plan startup 60 RUNS=5 startup.py OUT
+plan growth 70 growth.sh OUT
+cited=("${sections[@]}")
+
+# These run only if they are named. Their runs are short, so they give rough figures.
 plan one-node 1890 RUNS=3 DURATION=4 LONG_RUNS=3 LONG_DURATION=15 FACTOR=64 PREHEAT=120 ceiling.sh OUT
 plan busy-disk 125 BROKERS=millrace DEVICES=basic busy-disk.sh OUT replay catchup compaction read
 plan replicated 185 millrace bench run --out OUT --targets millrace-3+shards=1,kafka-3 --cpus shared \
@@ -34,8 +52,6 @@ plan queue 120 RUNS=3 RECORDS=500000 queue.sh OUT
 plan mirror 210 RUNS=3 RECORDS=400000 mirror.sh OUT
 plan tiering 205 RUNS=3 DURATION=5 LARGE_GIB=2 tiering.sh OUT
 plan compaction 100 compaction.sh OUT
-plan startup 40 RUNS=3 startup.py OUT
-plan growth 70 growth.sh OUT
 
 usage() {
   echo "usage: performance.sh OUT [SECTION...] | --list; the sections are: ${sections[*]}" >&2
@@ -70,14 +86,14 @@ case ${1:-} in
     for section in "${sections[@]}"; do
       row "$section" "${planned_s[$section]}" "${commands[$section]}"
     done
-    row total "$(total_planned_s "${sections[@]}")"
+    row total "$(total_planned_s "${cited[@]}")" "${cited[*]}"
     exit
     ;;
   '' | -*) usage ;;
 esac
 out=$1
 shift
-[ $# -gt 0 ] || set -- "${sections[@]}"
+[ $# -gt 0 ] || set -- "${cited[@]}"
 for section; do [[ $section && ${commands[$section]:-} ]] || usage; done
 require_programs "${MILLRACE_BIN:=millrace}"
 make_work_dir "$out"
@@ -99,7 +115,7 @@ for section; do
   drain
   run_section "$section" || status=$?
   # `bench run` exits with 3 if a run has missed its schedule. The scripts keep such runs too.
-  if [ "$status" != 0 ] && [ "$section $status" != 'replicated 3' ]; then
+  if [ "$status" != 0 ] && [[ $status != 3 || ${commands[$section]} != millrace\ bench* ]]; then
     failed+=("$section") result="failed with exit code $status"
   fi
   real_s=$((SECONDS - began))

@@ -86,7 +86,7 @@ test_sections() {
   expect 'failed with exit code 3;ok;ok' values "$work/o t/sections.tsv" result
   expect '3;1' cat "$work/o t/mirror/output.txt"
   "$here/performance.sh" --list > "$work/plan.tsv"
-  [ "$(values "$work/plan.tsv" 2 total)" -lt 3600 ] || fail "the plan takes an hour or more"
+  [ "$(values "$work/plan.tsv" 2 total)" -lt 7200 ] || fail "the plan takes two hours or more"
 }
 
 test_medians
