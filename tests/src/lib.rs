@@ -57,3 +57,8 @@ pub mod wrong_clock;
 pub fn folder() -> &'static std::path::Path {
     std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
 }
+
+/// Compiles the examples of the manual.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/reference/rust-api.md")]
+struct RustApiPage;
