@@ -12,8 +12,9 @@
 #   java        Kafka's Java producer as the load
 #   hop         a listener for each of two shards, and a single one, whose requests may hop
 #
-# Without a part, `single` and `replicated` run. EARLIER_BIN adds an earlier release to `maximum`,
-# `light` and `steady`. scenario.sh describes the tables in OUT and the other variables.
+# Without a part, `single` and `replicated` run. The build that EARLIER_BIN names runs `maximum`,
+# `light` and `steady` afterwards, for a comparison in medians.tsv. scenario.sh describes the tables
+# in OUT and the other variables.
 set -euo pipefail
 # shellcheck source=bench/scenario.sh
 source "$(dirname "$(realpath "$0")")/scenario.sh"

@@ -4,10 +4,11 @@
 #   rate        maximum throughput, with and without fsync on both brokers
 #   java        the same with fsync and the Java producer
 #   latency     10,000 and 30,000 records/s, with two values of linger.ms and with a consumer or none
-#   cold        a consumer reads 10 GiB. Millrace has no cache, and Kafka has the page cache.
-#   beside      20,000 records/s on Millrace, alone and beside a replay from the disk
+#   cold        a consumer reads 10 GiB from Millrace without its cache. Kafka reads from the disk
+#               only if the host has less memory than that.
+#   beside      20,000 records/s on Millrace. Its report compares a replay with the calm seconds.
 #   soak        ten minutes at 30,000 records/s, under retention with segments of 128 MiB
-#   partitions  20,000 records/s on Millrace, in 1 to 10,000 partitions
+#   partitions  20,000 records/s on Millrace, in 1 to 10,000 partitions, whose setup takes minutes
 #   sweeps      Millrace with four batch sizes, and with 1 to 1,000 producers
 #
 # Without a part, all run, which needs 40 GiB. AWAKE=1 keeps each core spinning in the idle class, as
@@ -30,7 +31,8 @@ part_latency() {
 }
 part_cold() { measure cold backlog --backlog 10GiB --targets "$uncached,kafka"; }
 part_beside() {
-  duration=30 measure beside --rate 20000 --events 'replay 2GiB at 15s for 10s' --targets "$uncached"
+  duration=30 measure beside --rate 20000 --keys 1000 --targets "$uncached" \
+    --events 'replay 2GiB at 15s for 10s'
 }
 part_soak() {
   runs=1 duration=${DURATION:-600} measure soak --rate 30000 --targets "$ours+$checks,kafka+$checks" \

@@ -11,7 +11,7 @@
 # Needs Java 17, Maven, jq, openssl, Python's confluent-kafka, 30 GB under OUT, and the programs of
 # `cargo build --release --workspace` on the PATH. The further sections also need cargo, curl and
 # SeaweedFS, and root for `cuts` and `busy-disk`. MILLRACE_BIN names another `millrace`.
-# Variables in the environment, such as RUNS=5 or PREHEAT=60, override those of the plan.
+# Variables in the environment, such as RUNS=5 or PREHEAT=60, override those that the plan names.
 set -euo pipefail
 # shellcheck source=bench/harness.sh
 source "$(dirname "$(realpath "$0")")/harness.sh"
@@ -114,8 +114,11 @@ for section; do
   mkdir "$out/$section"
   drain
   run_section "$section" || status=$?
-  # `bench run` exits with 3 if a run has missed its schedule. The scripts keep such runs too.
-  if [ "$status" != 0 ] && [[ $status != 3 || ${commands[$section]} != millrace\ bench* ]]; then
+  # `bench run` exits with 3 if a run is invalid. Such a result is kept, unless records are missing.
+  if [[ $status = 3 && ${commands[$section]} = "$bench "* ]] &&
+    (check_delivery "$out/$section/result.json"); then
+    result='kept, with an invalid run'
+  elif [ "$status" != 0 ]; then
     failed+=("$section") result="failed with exit code $status"
   fi
   real_s=$((SECONDS - began))

@@ -79,7 +79,7 @@ medians() {
 }
 
 ratios() {
-  local table=$out/runs.tsv load broker reference figure ours theirs
+  local table=$out/runs.tsv load broker reference figure ours theirs aim
   row load figure ours reference ratio aim result
   keys_of "$table" 2 | while IFS=$'\t' read -r load broker; do
     reference=$(values "$table" broker "$load" | tail -n 1)
@@ -87,8 +87,12 @@ ratios() {
     for figure in "${figures[@]}"; do
       ours=$(median "$table" "$figure" "$load" "$broker")
       theirs=$(median "$table" "$figure" "$load" "$reference")
-      [[ ! $ours || ! $theirs ]] || row "$load" "$figure" "$broker" "$reference" \
-        "$(judged_ratio "$ours" "$theirs" "${aims[$load $broker $figure]:-}")"
+      aim=${aims[$load $broker $figure]:-}
+      if [[ $ours && $theirs ]]; then
+        row "$load" "$figure" "$broker" "$reference" "$(judged_ratio "$ours" "$theirs" "$aim")"
+      elif [ "$aim" ]; then
+        row "$load" "$figure" "$broker" "$reference" '' "$aim" miss
+      fi
     done
   done
 }

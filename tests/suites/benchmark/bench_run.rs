@@ -318,6 +318,19 @@ fn every_driver_delivers_every_record_by_way_of_either_broker() {
     }
 }
 
+#[test]
+#[ignore = "long: downloads a second Kafka, and needs Java and Maven"]
+fn kafka_starts_with_the_chosen_version_heap_and_settings() {
+    let out = fresh_folder("bench");
+    let target = "--targets=kafka+version=3.9.1+heap=768m+num.io.threads=3";
+    let (result, _) = measure(out.path(), &[target, "--preheat=0"]);
+    assert_all_delivered(only(&result), 1);
+    let broker = &only(&result).broker;
+    assert!(broker["product"].ends_with("Kafka 3.9.1"), "{broker:?}");
+    assert!(broker["JVM options"].contains("-Xmx768m"), "{broker:?}");
+    assert_eq!(broker["num.io.threads"], "3");
+}
+
 /// Java's consumer outlived its load, made the topic again and complained hundreds of times.
 #[test]
 #[ignore = "long: builds librdkafka once more, and needs Java and Maven"]
