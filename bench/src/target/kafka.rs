@@ -1,7 +1,7 @@
 //! The command of an Apache Kafka node, from the settings of its target and Kafka's variables.
 //!
 //! [`resolve`] reads the user's file and variables on this machine. Its result describes the JVM by
-//! names without a dot, so it can be sent to another host like any list of settings.
+//! further names, so it can be sent to another host like any list of settings.
 
 use std::{io, path::Path, process::Command};
 
@@ -136,16 +136,27 @@ fn default_heap_mib(memory_bytes: u64, nodes: u64) -> u64 {
     ((memory_bytes >> 20) / HEAP_SHARE / nodes).clamp(HEAP_MIN_MIB, HEAP_MAX_MIB)
 }
 
-/// Formats `folder` for one of `nodes` nodes on this host. It removes the files of a deleted topic
-/// at once, not a minute later in another's load.
+/// The lines of a node's `server.properties`, without the entries that describe its JVM.
+fn broker_settings(given: Settings<'_>) -> Vec<(String, String)> {
+    let defaults = [
+        // Otherwise a deleted topic's files are removed a minute later, in another target's load.
+        ("log.segment.delete.delay.ms", "500"),
+        ("log.initial.task.delay.ms", "500"),
+        // The first node waits while the other hosts format their directories.
+        ("initial.broker.registration.timeout.ms", "600000"),
+    ];
+    let of_jvm = [VERSION, TARGETS, HEAP_OPTIONS, PERFORMANCE_OPTIONS, OTHER_OPTIONS];
+    let settings = defaults.iter().chain(given).filter(|it| !of_jvm.contains(&it.0));
+    settings.map(|(name, it)| ((*name).into(), escaped(it))).collect()
+}
+
+/// Formats `folder` for one of `nodes` nodes on this host.
 pub(super) fn command(
     (port, nodes): (u16, usize),
     folder: &Path,
     given: Settings<'_>,
 ) -> io::Result<Command> {
-    let soon = [("log.segment.delete.delay.ms", "500"), ("log.initial.task.delay.ms", "500")];
-    let settings = soon.iter().chain(given).filter(|it| it.0.contains('.'));
-    let settings: Vec<_> = settings.map(|(name, it)| ((*name).into(), escaped(it))).collect();
+    let settings = broker_settings(given);
     let installation = Installation::fetch_version(version(given))?;
     let node = Node { port, advertised_port: port, controller_port: port + 1, settings: &settings };
     installation.format(folder, &node, &[])?;
@@ -174,6 +185,16 @@ mod tests {
         let heaps =
             [(256, 1), (16, 1), (24, 3), (2, 1)].map(|it| default_heap_mib(it.0 << 30, it.1));
         assert_eq!(heaps, [6_144, 4_096, 2_048, 1_024]);
+    }
+
+    #[test]
+    fn the_listeners_reach_the_broker_and_the_options_of_its_jvm_do_not() {
+        let given = [("version", "3.9.1"), ("heap", "1g"), ("num.io.threads", "2")];
+        let all = resolve(&given, 1, &mut Vec::new()).expect("valid");
+        let all = all.iter().map(|it| (&*it.0, &*it.1)).chain([("listeners", "PLAINTEXT://a:1")]);
+        let written = broker_settings(&all.collect::<Vec<_>>());
+        let names = written[broker_settings(&[]).len()..].iter().map(|it| &*it.0);
+        assert_eq!(names.collect::<Vec<_>>(), ["num.io.threads", "listeners"]);
     }
 
     #[test]
