@@ -1,23 +1,39 @@
 #!/usr/bin/env python3
-"""Draws the charts of docs/performance.md from a result of ceiling.sh. It needs matplotlib 3.7 or newer."""
+"""Draws the charts of docs/performance.md from a result of performance.sh or ceiling.sh. It needs matplotlib 3.7."""
 
 import argparse
 import csv
+import json
 import statistics
 import sys
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-# The server's name in runs.tsv, its label and its colour. Readers who are colour-blind can tell these apart.
+# The start of the server's name, its label and its colour. Readers who are colour-blind can tell these apart.
 SERVERS = [
-    ("Millrace", "Millrace, fsync", "#0072b2"),
-    ("Kafka", "Kafka, no fsync", "#e69f00"),
+    ("millrace", "Millrace, fsync", "#0072b2"),
+    ("kafka", "Kafka, no fsync", "#e69f00"),
     ("sink", "Ceiling, fsync", "#999999"),
 ]
-PACED = {"light": "1,000 records/s", "latency": "20,000 records/s", "keyed": "50,000 keyed records/s,\nlinger.ms=1"}
+PACED = {
+    "latency-1k": "1,000 records/s",
+    "latency-10k": "10,000 records/s",
+    "retention": "50,000 records/s,\nunder retention",
+    "light": "1,000 records/s",
+    "latency": "20,000 records/s",
+    "keyed": "50,000 keyed records/s,\nlinger.ms=1",
+}
+CAPACITY = {
+    "load=single-records": "Single records,\n300 producers",
+    "load=keyed": "Keyed,\n192 partitions",
+    "load=keyed-consumers": "Keyed,\n24 consumers",
+    "load=small-records": "Small records",
+    "load=full-batches": "Full batches,\n6 consumers",
+}
 MAXIMUM = {
     "growing-1": "1 partition",
     "growing-12-16k": "12 partitions",
@@ -29,91 +45,134 @@ MAXIMUM = {
 
 
 @dataclass
+class Run:
+    load: str
+    server: str
+    figures: dict[str, float]
+
+
+@dataclass
 class Panel:
     title: str
-    column: str
+    figure: str
     scale: float = 1
 
-    def values(self, rows: list[dict[str, str]]) -> list[float]:
-        return [float(row[self.column]) * self.scale for row in rows if row[self.column]]
+    def values(self, runs: list[Run]) -> list[float]:
+        return [run.figures[self.figure] * self.scale for run in runs if self.figure in run.figures]
 
 
+CPU = Panel("Broker CPU per record, µs", "cpu_us_per_record")
 CHARTS = {
-    "latency": (PACED, [Panel("Acknowledgement p50, ms", "p50_ms"), Panel("Acknowledgement p99, ms", "p99_ms")]),
-    "throughput": (
-        MAXIMUM,
-        [Panel("Maximum, MB/s", "records_per_s", 1024 / 1e6), Panel("CPU per record, µs", "cpu_us_per_record")],
-    ),
+    "latency": (PACED, [Panel("Acknowledgement p50, ms", "p50_ms"), Panel("Acknowledgement p99, ms", "p99_ms"), CPU]),
+    "capacity": (CAPACITY, [Panel("Thousand records/s on one core", "records_per_s", 1e-3), CPU]),
+    "throughput": (MAXIMUM, [Panel("Maximum, MB/s", "records_per_s", 1024 / 1e6), CPU]),
 }
 
 
-class Runs:
-    def __init__(self, table: Path) -> None:
-        with table.open(newline="") as file:
-            self._rows = list(csv.DictReader(file, delimiter="\t"))
+def figures_of(is_valid: bool, **figures: float | None) -> dict[str, float]:
+    """An invalid run has no latencies."""
+    return {name: it for name, it in figures.items() if it is not None and (is_valid or not name.endswith("_ms"))}
 
-    def of(self, load: str, server: str) -> list[dict[str, str]]:
+
+def read_table(path: Path) -> Iterator[Run]:
+    """Reads the runs.tsv of ceiling.sh. Other tables have no runs for the charts."""
+    names = ["records_per_s", "p50_ms", "p99_ms", "cpu_us_per_record"]
+    with path.open(newline="") as file:
+        for row in csv.DictReader(file, delimiter="\t"):
+            if "server" in row:
+                figures = {name: float(row[name]) for name in names if row[name]}
+                yield Run(row["load"], row["server"].lower(), figures_of(row["valid"] == "yes", **figures))
+
+
+def read_result(path: Path) -> Iterator[Run]:
+    """Reads a result.json. Its load has the name of its folder, or of its point in a sweep."""
+    for target in json.loads(path.read_text())["targets"]:
+        point = target.get("point") or {"target": target["name"], "settings": [path.parent.name]}
+        for run in target["repetitions"]:
+            figures = figures_of(
+                run["valid"],
+                records_per_s=run["throughput_records_per_s"],
+                p50_ms=run["ack_p50_us"] and run["ack_p50_us"] / 1000,
+                p99_ms=run["ack_p99_us"] and run["ack_p99_us"] / 1000,
+                cpu_us_per_record=run["broker_cpu_us_per_record"],
+            )
+            yield Run(",".join(point["settings"]), point["target"], figures)
+
+
+class Runs:
+    def __init__(self, folder: Path) -> None:
+        tables = [*folder.glob("runs.tsv"), *folder.glob("*/runs.tsv")]
+        self._runs = [run for path in tables for run in read_table(path)]
+        self._runs += [run for path in folder.glob("*/result.json") for run in read_result(path)]
+
+    def of(self, load: str, server: str) -> list[Run]:
         """A load can have several sinks. The ceiling is the fastest of them."""
-        variants: dict[str, list[dict[str, str]]] = {}
-        for row in self._rows:
-            if row["load"] == load and row["server"].split("-")[0] == server:
-                variants.setdefault(row["server"], []).append(row)
+        variants: dict[str, list[Run]] = {}
+        for run in self._runs:
+            if run.load == load and run.server.startswith(server):
+                variants.setdefault(run.server, []).append(run)
         return max(variants.values(), key=median_rate, default=[])
 
 
-def median_rate(rows: list[dict[str, str]]) -> float:
-    return statistics.median(float(row["records_per_s"]) for row in rows)
+def median_rate(runs: list[Run]) -> float:
+    return statistics.median(run.figures["records_per_s"] for run in runs)
 
 
 def draw_panel(axes: Axes, runs: Runs, loads: dict[str, str], panel: Panel) -> None:
-    """Each bar is a median, and its line spans the lowest and the highest run. A star marks an invalid run."""
+    """Each bar is a median, and its line spans the lowest and the highest run."""
+    servers = [it for it in SERVERS if any(runs.of(load, it[0]) for load in loads)]
+    height = 0.8 / len(servers)
     # One very slow run must not shrink all bars, so its line ends early.
-    all_values = (panel.values(runs.of(load, server)) for load in loads for server, _, _ in SERVERS)
+    all_values = (panel.values(runs.of(load, server)) for load in loads for server, _, _ in servers)
     longest = 1.6 * max(map(statistics.median, filter(None, all_values)), default=0)
     for position, load in enumerate(loads):
-        for offset, (server, label, colour) in enumerate(SERVERS):
-            rows = runs.of(load, server)
-            values = panel.values(rows)
+        for offset, (server, label, colour) in enumerate(servers):
+            values = panel.values(runs.of(load, server))
             if not values:
                 continue
-            middle, y = statistics.median(values), position + (offset - 1) * 0.27
-            axes.barh(y, middle, height=0.25, color=colour, label=label if position == 0 else None)
+            middle, y = statistics.median(values), position + (offset - (len(servers) - 1) / 2) * height
+            axes.barh(y, middle, height=0.92 * height, color=colour, label=label if position == 0 else None)
             end = min(max(values), longest)
             axes.hlines(y, min(values), end, color="#222222", linewidth=0.8)
-            text = f"{middle:.2g}" if middle < 10 else f"{middle:,.0f}"
-            text += "*" if any(row["valid"] == "no" for row in rows) else ""
+            text = f"{middle:#.2g}" if middle < 9.95 else f"{middle:,.0f}"
             text += f"\nup to {max(values):,.0f}" if end < max(values) else ""
             axes.annotate(text, (end, y), xytext=(4, 0), textcoords="offset points", va="center", fontsize=9)
     axes.set_title(panel.title, loc="left", fontsize=11)
     axes.set_yticks(range(len(loads)), list(loads.values()))
     axes.set_ylim(len(loads) - 0.5, -0.5)
-    axes.margins(x=0.12)
+    axes.margins(x=0.16)
     axes.spines[["top", "right"]].set_visible(False)
 
 
 def draw_chart(runs: Runs, loads: dict[str, str], panels: list[Panel], path: Path) -> None:
-    figure = Figure(figsize=(9, 1.2 + 0.7 * len(loads)), layout="constrained")
+    figure = Figure(figsize=(9, 1.2 + 0.65 * len(loads)), layout="constrained")
     row = figure.subplots(1, len(panels), sharey=True)
     for axes, panel in zip(row, panels, strict=True):
         draw_panel(axes, runs, loads, panel)
-    figure.legend(*row[0].get_legend_handles_labels(), loc="outside lower center", ncols=len(SERVERS), frameon=False)
+    figure.legend(*row[-1].get_legend_handles_labels(), loc="outside lower center", ncols=len(SERVERS), frameon=False)
     figure.savefig(path, dpi=110, metadata={"Software": None})
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("result", type=Path, help="the folder with runs.tsv")
-    parser.add_argument("out", type=Path, help="the folder for latency.png and throughput.png")
+    parser.add_argument("result", type=Path, help="the folder OUT of either script")
+    parser.add_argument("out", type=Path, help="the folder for latency.png, capacity.png and throughput.png")
     arguments = parser.parse_args()
-    table = arguments.result / "runs.tsv"
     try:
-        runs = Runs(table)
-        for name, (loads, panels) in CHARTS.items():
+        runs = Runs(arguments.result)
+        charts = {
+            name: (measured, panels)
+            for name, (loads, panels) in CHARTS.items()
+            if (measured := {load: label for load, label in loads.items() if runs.of(load, "millrace")})
+        }
+        for name, (loads, panels) in charts.items():
             draw_chart(runs, loads, panels, arguments.out / f"{name}.png")
     except OSError as error:
         sys.exit(f"charts.py: {error}")
     except (KeyError, TypeError, ValueError) as error:
-        sys.exit(f"charts.py: {table} is not a table of ceiling.sh ({error!r})")
+        sys.exit(f"charts.py: {arguments.result} has a file of another format ({error!r})")
+    if not charts:
+        sys.exit(f"charts.py: {arguments.result} has no runs of performance.sh or ceiling.sh")
 
 
 if __name__ == "__main__":
