@@ -78,8 +78,7 @@ fn our_clients_close_their_connections_in_order() {
     std::fs::write(&config, text).expect("our own folder");
     let (program, config) = (millrace_tests::broker::binary(), config.display().to_string());
     for version in VERSIONS {
-        let command =
-            [&*program.to_string_lossy(), "cluster", "describe", "--command-config", &config];
+        let command = [&*program.to_string_lossy(), "cluster", "id", "--command-config", &config];
         let said = python(&[&["proxy", &port, version, &identity], &command[..]].concat());
         assert_eq!(said, "closed in order");
     }
