@@ -98,7 +98,8 @@ ratios() {
 }
 
 write_tables() {
-  { row load broker run valid "${figures[@]}" && cat "$out"/*/runs.tsv; } > "$out/runs.tsv"
+  row load broker run valid "${figures[@]}" > "$out/runs.tsv"
+  ! compgen -G "$out/*/runs.tsv" > /dev/null || cat "$out"/*/runs.tsv >> "$out/runs.tsv"
   medians > "$out/medians.tsv"
   ratios > "$out/ratios.tsv"
 }

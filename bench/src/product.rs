@@ -3,7 +3,12 @@
 //! Kafka's protocol tells neither. Millrace is recognized by the names of its settings. A version,
 //! and Apache Kafka, are recognized only by the files of a process on this host.
 
-use std::{collections::BTreeMap, fs, os::unix::fs::MetadataExt, process::Command};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    os::unix::fs::MetadataExt,
+    process::Command,
+};
 
 use millrace_net::client::admin::ConfigEntry;
 
@@ -46,7 +51,8 @@ pub fn listed_backends<'b>(backends: impl Iterator<Item = &'b str>) -> Option<(S
 fn io_backend(pid: u32) -> Option<&'static str> {
     let list = |folder| fs::read_dir(format!("/proc/{pid}/{folder}")).ok().map(Iterator::flatten);
     let names = list("task")?.filter_map(|it| fs::read_to_string(it.path().join("comm")).ok());
-    let shards = names.filter(|name| name.starts_with("shard-")).count();
+    // A thread that a shard has started can have the shard's name.
+    let shards = names.filter(|name| name.starts_with("shard-")).collect::<BTreeSet<_>>().len();
     let files = list("fd")?.filter_map(|entry| fs::read_link(entry.path()).ok());
     match files.filter(|it| it.as_os_str() == "anon_inode:[io_uring]").count() {
         _ if shards == 0 => None,
