@@ -55,9 +55,10 @@ partitions() {
     measure create millrace topics create -b "${address[$count]}" --topic growth --partitions "$count"
     measure produce produce
     stop "$count" KILL
-    [ "$(find "$work/$count"/growth-* -name '*.log' | wc -l)" = "$count" ] ||
-      { echo "some partitions have no records; run again" >&2; exit 1; }
     measure "start after a kill" start_broker
+    millrace offsets get -b "${address[$count]}" --topic growth |
+      awk -F: -v count="$count" '$3 > 0 { used++; sum += $3 } END { exit used != count || sum != 16 * count }' ||
+      fail "some partitions have no records, or records are missing after the kill"
     measure "clean stop" stop_cleanly
     measure "start after a clean stop" start_broker
     stop "$count" KILL
