@@ -1,8 +1,7 @@
 //! Measures how long writes pause when the network of a leader silently drops all packets.
 //!
 //! A scenario of `millrace bench` cannot inject this fault, because it needs root and a network
-//! namespace for each node. `bench/fail-over.sh OUT cuts` runs this program, and
-//! `docs/performance.md` has the method.
+//! namespace for each node. `bench/fail-over.sh OUT cuts` runs this program.
 
 mod writer;
 
