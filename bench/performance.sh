@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Measures everything in docs/performance.md, in under two hours.
+# Measures everything in docs/performance.md except core-costs, in under two hours.
 #
-#   performance.sh OUT [SECTION...]   runs these sections, or all that the page cites
+#   performance.sh OUT [SECTION...]   runs these sections, or those up to `growth`
 #   performance.sh --list             prints each section's planned seconds and its command
 #
 # A section replaces the folder OUT/SECTION with its results, and saves what it printed there in
@@ -26,10 +26,9 @@ settled='--preheat-limit 300'
 paced="$bench --targets millrace,kafka $settled --linger-ms 0 --duration 60 --repetitions 5"
 checks=log.retention.check.interval.ms=15000
 
-plan latency-1k 780 "$paced" --rate 1k
-plan latency-10k 780 "$paced" --rate 10k
-plan capacity 1000 "$bench" capacity --targets millrace,kafka "$settled" --duration 8 --repetitions 5
-plan core-costs 380 RUNS=5 DURATION=6 core-costs.sh OUT
+plan latency-1k 1000 "$paced" --rate 1k
+plan latency-10k 1010 "$paced" --rate 10k
+plan capacity 1310 "$bench" capacity --targets millrace,kafka "$settled" --duration 8 --repetitions 5
 plan retention 720 "$bench" --targets millrace+$checks,kafka+$checks "$settled" --rate 50k \
   --partitions 3 --batch-size 64k --topic-config retention.bytes=268435456 --duration 300
 plan maximum 850 RUNS=5 DURATION=20 WARMUP=2 PREHEAT=120 KAFKA_HEAP=6g ceiling.sh OUT maximum
@@ -41,6 +40,7 @@ plan growth 70 growth.sh OUT
 cited=("${sections[@]}")
 
 # These run only if they are named. Their runs are short, so they give rough figures.
+plan core-costs 500 RUNS=5 DURATION=6 core-costs.sh OUT
 plan one-node 1890 RUNS=3 DURATION=4 LONG_RUNS=3 LONG_DURATION=15 FACTOR=64 PREHEAT=120 ceiling.sh OUT
 plan busy-disk 125 BROKERS=millrace DEVICES=basic busy-disk.sh OUT replay catchup compaction read
 plan replicated 185 millrace bench run --out OUT --targets millrace-3+shards=1,kafka-3 --cpus shared \
