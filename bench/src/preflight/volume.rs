@@ -50,7 +50,7 @@ impl Volume {
         self.event_bytes += load.faults.iter().map(|it| it.bytes() as f64).sum::<f64>() * count;
         match load.mode {
             Mode::Paced => self.add_records(records * count, load.record_size_bytes),
-            Mode::Saturate if load.write_limit_bytes > 0 => {
+            Mode::Saturate if load.write_limit_bytes > 0 && seconds > 0.0 => {
                 self.limited_bytes += load.write_limit_bytes as f64 * count;
             }
             Mode::Saturate => self.add_saturation(seconds * count),

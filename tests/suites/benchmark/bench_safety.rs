@@ -106,6 +106,7 @@ fn a_dry_run_states_the_volume_and_creates_nothing() {
     for (command, volume) in [
         ("run --repetitions=2", "71.7 MB in 70,000 records"),
         ("run --mode=saturate", "accept for 35 s (3.5 GB for every 100 MB/s)"),
+        ("run capacity --load=keyed --repetitions=1", "up to 8 GB at full speed"),
         ("knee --max-latency-ms=9", "an unknown volume"),
         ("round-trip --topic=t --records=10", "1 kB in 10 records"),
     ] {
