@@ -1,9 +1,9 @@
 //! Clusters whose shards have more replicas than they handle in one turn.
 
-use std::{thread, time::Duration};
+use std::{fs, thread, time::Duration};
 
 use millrace_tests::{
-    cluster::Cluster,
+    cluster::{Cluster, eventually},
     cluster_admin::{Partition, partitions_at},
     fleet::Fleet,
     kernel::cpu_turns,
@@ -47,6 +47,14 @@ fn four_thousand_idle_partitions_cost_less_than_the_heartbeats() {
     let empty_us = idle_us();
     cluster.create_topic("t", &REPLICAS.repeat(1_334), &[]);
     wait_for_isrs(&mut cluster, 3);
+    // A node prepares the first files of new partitions one at a time, and is not idle until then.
+    for partition in 0..3 * 1_334 {
+        let folder = cluster.node(1).data_dir().join(format!("t-{partition}"));
+        eventually("a first file is prepared", || {
+            let mut files = fs::read_dir(&folder).ok()?.flatten();
+            files.find(|it| it.path().extension().is_some_and(|suffix| suffix == "next"))
+        });
+    }
     // The first round of the cleaner visits each new partition.
     thread::sleep(Duration::from_secs(15));
     let full_us = idle_us();
