@@ -373,6 +373,12 @@ impl Peers {
         to: MemberId,
         request: RaftRequest,
     ) -> Option<RaftResponse> {
+        // The member is this node before it lost its disk, or a node whose address it has taken.
+        // A link to its own address would stay silent, and this node would count itself as dead.
+        if address == self.own_address {
+            self.runtime.sleep(HEARTBEAT_INTERVAL).await;
+            return None;
+        }
         let peer = self.peer(address);
         let is_usable = || peer.contact.borrow().is_usable.then_some(());
         self.runtime.within(HEARTBEAT_INTERVAL, peer.changed.wait_for(is_usable)).await?;

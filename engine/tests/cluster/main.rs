@@ -120,6 +120,11 @@ fn nothing_committed_is_lost_and_the_cluster_recovers() {
 }
 
 #[test]
+fn a_wiped_node_that_is_elected_beside_its_old_self_stays_online() {
+    run_mixed_faults(1_798_982_157).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
 fn a_dead_node_that_becomes_the_last_in_sync_replica_is_not_elected_with_a_corrupt_journal() {
     run_mixed_faults(1_798_740_953).unwrap_or_else(|violation| panic!("{violation}"));
 }

@@ -1,6 +1,6 @@
 //! Addresses that change, or that do not lead to their node.
 
-use std::{fs, process::Command};
+use std::{fs, process::Command, thread, time::Duration};
 
 use millrace_tests::{
     broker::binary,
@@ -124,6 +124,28 @@ fn one_voter_moves_while_the_others_still_list_its_old_address() {
     cluster.nodes().iter_mut().for_each(Node::kill);
     start(&mut cluster, &[1, 3]);
     assert_one_cluster(&mut cluster, "restarted", &[1, 3]);
+}
+
+#[test]
+#[ignore = "long: waits out the limit on silence"]
+fn a_controller_that_has_the_address_of_a_dead_voter_stays_online() {
+    let mut cluster = configure(3, 3);
+    cluster.start_all();
+    cluster.wait_for_voters(&[1, 2, 3]);
+    for node in cluster.nodes() {
+        node.kill();
+        node.set("millrace.broker.silence.max.ms", "3000");
+    }
+    let swapped = [3, 2, 1].map(|id| controller_address(cluster.node(id)));
+    move_voters(&mut cluster, &swapped);
+    start(&mut cluster, &[1, 2]);
+    while cluster.wait_for_voters(&[1, 2, 3]) != 1 {
+        cluster.node(2).stop(Signal::Terminate);
+        cluster.node(2).start();
+    }
+    // Node 1 tries to reach node 3 at its own address for longer than a node may be silent.
+    thread::sleep(Duration::from_secs(5));
+    assert_one_cluster(&mut cluster, "swapped", &[1, 2]);
 }
 
 #[test]
