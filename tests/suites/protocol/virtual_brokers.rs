@@ -118,7 +118,8 @@ impl Clients {
 fn work_in(mode: &str) -> (Vec<(i32, usize)>, u64) {
     let mut broker = start(mode, "2");
     let mut clients = Clients::of(&broker);
-    clients.work(100);
+    // However the client batches, a round through the wrong shard costs a message each way.
+    clients.work(500);
     let brokers = clients.brokers();
     drop(clients);
     stop(&mut broker);
