@@ -4,7 +4,7 @@ use std::{fs, process::Command, thread, time::Duration};
 
 use millrace_tests::{
     broker::binary,
-    cluster::{Cluster, Node},
+    cluster::{Cluster, Node, eventually},
     cluster_admin::STEADY,
     kernel::Signal,
     mount,
@@ -139,10 +139,14 @@ fn a_controller_that_has_the_address_of_a_dead_voter_stays_online() {
     let swapped = [3, 2, 1].map(|id| controller_address(cluster.node(id)));
     move_voters(&mut cluster, &swapped);
     start(&mut cluster, &[1, 2]);
-    while cluster.wait_for_voters(&[1, 2, 3]) != 1 {
-        cluster.node(2).stop(Signal::Terminate);
-        cluster.node(2).start();
-    }
+    eventually("node 1 is the controller", || {
+        let is_controller = cluster.wait_for_voters(&[1, 2, 3]) == 1;
+        if !is_controller {
+            cluster.node(2).stop(Signal::Terminate);
+            cluster.node(2).start();
+        }
+        is_controller.then_some(())
+    });
     // Node 1 tries to reach node 3 at its own address for longer than a node may be silent.
     thread::sleep(Duration::from_secs(5));
     assert_one_cluster(&mut cluster, "swapped", &[1, 2]);
