@@ -8,7 +8,10 @@ use super::{
 };
 use crate::{
     batch::BatchOptions,
-    io::fake::{FakeEnv, Sim},
+    io::{
+        Clock,
+        fake::{FakeEnv, Sim},
+    },
     log::{Log, Settings, write::writer},
     types::Offset,
 };
@@ -73,6 +76,41 @@ fn the_first_write_to_a_new_log_commits_with_one_fsync() {
     world.sim.advance(SECOND);
     world.sim.set_sync_ms(Some((SYNC_MS, SYNC_MS)));
     assert_eq!(syncs_waited(&world, &logs), 1);
+}
+
+/// Retention rolls and seals 20 logs in turn, while `new_count` others prepare their first file.
+fn retention_round_ns(new_count: usize) -> u64 {
+    let world = start(Sim::new(SEED));
+    let expiring = Settings { retention_ms: 1_000, ..Settings::default() };
+    let logs = open_many(&world, 20 + new_count, &expiring);
+    let (aged, new) = logs.split_at(20);
+    syncs_waited(&world, aged);
+    world.sim.advance(30 * SECOND);
+    world.sim.set_sync_ms(Some((SYNC_MS, SYNC_MS)));
+    new.iter().for_each(Log::prepare_first_file);
+    let env = world.sim.env();
+    let began_ns = env.monotonic_ns();
+    for log in aged {
+        let (handle, now_ms) = (log.clone(), env.wall_ms());
+        world.sim.block_on(async move {
+            handle.apply_retention(now_ms).await.expect("applied");
+            handle.sealed().await;
+        });
+        assert_eq!(log.segment_count(), 2);
+    }
+    let took_ns = env.monotonic_ns() - began_ns;
+    world.sim.advance(30 * SECOND);
+    for index in aged.len()..logs.len() {
+        let names = world.sim.disk().names(&Path::new(ROOT).join(format!("t-{index}")));
+        assert!(names.iter().any(|name| name.ends_with(".next")), "{index}: {names:?}");
+    }
+    took_ns
+}
+
+#[test]
+fn files_that_are_prepared_ahead_do_not_slow_retention_down() {
+    let (alone_ns, beside_ns) = (retention_round_ns(0), retention_round_ns(50));
+    assert!(beside_ns < alone_ns * 5 / 4, "{beside_ns} ns, and {alone_ns} ns alone");
 }
 
 #[test]

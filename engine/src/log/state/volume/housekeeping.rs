@@ -43,6 +43,20 @@ struct Ticket {
 pub(crate) struct Housekeeping {
     is_taken: Cell<bool>,
     waiting: RefCell<[VecDeque<Weak<Ticket>>; 3]>,
+    /// Notified when a job joins the queue.
+    joined: Event,
+}
+
+impl Housekeeping {
+    /// Completes when a job of more than low priority waits.
+    async fn urgent_job(&self) {
+        let is_waiting = || {
+            let waiting = self.waiting.borrow();
+            let mut tickets = waiting[..Priority::Low as usize].iter().flatten();
+            tickets.any(|ticket| ticket.strong_count() > 0).then_some(())
+        };
+        self.joined.wait_for(is_waiting).await;
+    }
 }
 
 /// A job's place in the queue, and then its turn, until it is dropped.
@@ -63,17 +77,19 @@ impl<'a, E: Env> Turn<'a, E> {
         loop {
             let known = current()?;
             let has_changed = log.changed.wait_for(|| (current() != Some(known)).then_some(()));
-            if let Some(turn) = race(Self::wait(log, known), has_changed).await {
+            if let Some(turn) = race(Self::wait(log, known), has_changed).await.flatten() {
                 return Some(turn);
             }
         }
     }
 
-    async fn wait(log: &'a Shared<E>, priority: Priority) -> Self {
+    /// Returns `None` if a job of low priority has passed its turn on during its pause.
+    async fn wait(log: &'a Shared<E>, priority: Priority) -> Option<Self> {
         let (queue, env) = (log.volume.housekeeping(), &log.env);
         let (queued_ns, ticket) = (env.monotonic_ns(), Rc::<Ticket>::default());
         if queue.is_taken.replace(true) {
             queue.waiting.borrow_mut()[priority as usize].push_back(Rc::downgrade(&ticket));
+            queue.joined.notify();
         } else {
             assert!(queue.waiting.borrow().iter().all(VecDeque::is_empty), "no job is overtaken");
             ticket.previous_ns.set(Some(0));
@@ -87,10 +103,16 @@ impl<'a, E: Env> Turn<'a, E> {
             Priority::Low => 3 * previous_ns,
         };
         if pause_ns >= HOUSEKEEPING_PAUSE_NS.0 {
-            env.sleep(Duration::from_nanos(pause_ns.min(HOUSEKEEPING_PAUSE_NS.1))).await;
+            let pause = env.sleep(Duration::from_nanos(pause_ns.min(HOUSEKEEPING_PAUSE_NS.1)));
+            // Retention queues one seal at a time, so each would otherwise wait for a whole job.
+            if priority == Priority::Low {
+                race(pause, queue.urgent_job()).await?;
+            } else {
+                pause.await;
+            }
         }
         turn.began_ns = Some(env.monotonic_ns());
-        turn
+        Some(turn)
     }
 }
 
