@@ -4,12 +4,13 @@ use std::{
     fs, io,
     os::unix::fs::MetadataExt,
     path::Path,
+    process::Command,
     thread,
     time::{Duration, Instant},
 };
 
 use millrace_tests::{
-    broker::{Broker, Options},
+    broker::{self, Broker, Options},
     kernel, speed,
     wire::Connection,
 };
@@ -67,8 +68,21 @@ fn disk_bytes(folder: &Path) -> io::Result<u64> {
     Ok(sum)
 }
 
+/// A file that has just been written is cached in large folios, which the kernel maps whole. That
+/// adds up to 5 MiB of code that never runs, compared with a start after a boot.
+fn evict_from_page_cache(program: &Path) {
+    let file = fs::File::open(program).expect("the program exists");
+    file.sync_all().expect("it is written back");
+    let mut dd = Command::new("dd");
+    dd.args(["iflag=nocache", "count=0", "status=none"]).stdin(file);
+    assert!(dd.status().expect("dd runs").success());
+}
+
 #[test]
 fn an_empty_broker_is_small_and_asleep() {
+    if speed::is_checked() {
+        evict_from_page_cache(broker::binary());
+    }
     let broker = Broker::start(Options::default().with_shards(2));
     let resident = resident_mib(&broker);
     let data = kernel::anonymous_bytes(broker.pid()).expect("it runs") / MIB;
