@@ -22,7 +22,7 @@ SERVERS = [
 PACED = {
     "latency-1k": "1,000 records/s",
     "latency-10k": "10,000 records/s",
-    "retention": "50,000 records/s,\nunder retention",
+    "retention": "25,000 records/s,\nunder retention",
     "light": "1,000 records/s",
     "latency": "20,000 records/s",
     "keyed": "50,000 keyed records/s,\nlinger.ms=1",

@@ -29,7 +29,7 @@ checks=log.retention.check.interval.ms=15000
 plan latency-1k 1000 "$paced" --rate 1k
 plan latency-10k 1010 "$paced" --rate 10k
 plan capacity 1310 "$bench" capacity --targets millrace,kafka "$settled" --duration 8 --repetitions 5
-plan retention 720 "$bench" --targets millrace+$checks,kafka+$checks "$settled" --rate 50k \
+plan retention 720 "$bench" --targets millrace+$checks,kafka+$checks "$settled" --rate 25k \
   --partitions 3 --batch-size 64k --topic-config retention.bytes=268435456 --duration 300
 plan maximum 850 RUNS=5 DURATION=20 WARMUP=2 PREHEAT=120 KAFKA_HEAP=6g ceiling.sh OUT maximum
 plan epoll 260 "$bench" --targets millrace+millrace.io.backend=epoll,millrace --rate 10k \
