@@ -74,8 +74,8 @@ fn java_version(pid: u32) -> Option<String> {
 /// The notice for a broker with these `facts` that does not run on io_uring.
 pub fn epoll_notice(facts: &BTreeMap<String, String>) -> Option<String> {
     facts.get(IO_BACKEND).filter(|it| it.contains("epoll")).map(|_| {
-        "a Millrace broker ran on epoll, which is slower than io_uring; `millrace tune check` on \
-         its host says why"
+        "a Millrace broker ran on epoll, which needs more CPU than io_uring; `millrace tune \
+         check` on its host says why"
             .to_owned()
     })
 }

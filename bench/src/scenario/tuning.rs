@@ -22,7 +22,7 @@ const BUFFERS_MAX_BYTES: usize = 512 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Effort {
-    /// About eight minutes for each target.
+    /// About ten minutes for each target.
     Full,
     /// About four minutes, with fewer values and repetitions, and no warm-up.
     Quick,

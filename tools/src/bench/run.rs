@@ -81,7 +81,7 @@ pub struct Limited {
 /// The same, and what the producer settings are to achieve.
 #[derive(Debug, Args)]
 #[command(after_help = "This explores batch.size, linger.ms, acks and compression.type for the \
-    client that --client names, in about eight minutes for each target. A continuous run with the \
+    client that --client names, in about ten minutes for each target. A continuous run with the \
     real client confirms the answer. Without a target it starts three nodes. --vary replaces the \
     values of a setting, and a flag such as --acks fixes it. Exit code 4 means that no settings \
     keep the limit with the safest acks.")]

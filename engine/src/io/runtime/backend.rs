@@ -79,7 +79,7 @@ impl RuntimeOptions {
         }
         let ring = on_epoll()?;
         WARNING.call_once(|| {
-            crate::notice!("millrace: falling back to epoll, which is slower, because {cause}");
+            crate::notice!("millrace: falling back to epoll, which uses more CPU, because {cause}");
         });
         Ok(ring)
     }
