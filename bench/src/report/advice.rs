@@ -140,9 +140,21 @@ impl<'r> Winner<'_, 'r> {
     }
 
     fn maximum(&self, of: &TargetFigures) -> String {
-        let point =
-            self.series.find(Some(Phase::Maximum), &sweep::settings(of)).filter(|it| it.valid);
-        units::or_missing(point.map(|it| it.throughput_records_per_s), units::short)
+        units::or_missing(self.saturated(of).map(|it| it.throughput_records_per_s), units::short)
+    }
+
+    /// The valid run at the maximum rate that has the settings of `of`.
+    fn saturated(&self, of: &TargetFigures) -> Option<&TargetFigures> {
+        self.series.find(Some(Phase::Maximum), &sweep::settings(of)).filter(|it| it.valid)
+    }
+
+    /// Names the client that measured the maximum, if another client measured `point`.
+    fn maximum_note(&self, point: &TargetFigures) -> Option<Element> {
+        let driver = self.saturated(point)?.client.get("driver")?;
+        (point.client.get("driver") != Some(driver)).then(|| {
+            let note = format!("The maximum was measured with another client, {driver}.");
+            element("p").with("class", "soft").text(note)
+        })
     }
 
     /// The answer for its target and its `acks`, as the text before, in and after its emphasis.
@@ -300,6 +312,7 @@ impl<'r> Winner<'_, 'r> {
             .child(element("p").with("class", "large").text(latency))
             .child(element("p").with("class", "soft lines").text(meaning))
             .child(element("dl").children(facts.map(term)))
+            .children(self.maximum_note(point))
             .child(element("pre").child(element("code").text(lines)))
     }
 

@@ -77,6 +77,28 @@ fn advice_starts_from_the_users_file_and_says_that_the_client_is_missing() {
 }
 
 #[test]
+fn the_report_says_when_another_client_measured_the_maximum() {
+    let setup = Bench::start();
+    let line = format!(
+        "{BRIEF} -b {} --confirm-duration=0 --partitions=1 --acks=all --batch-size=16k \
+         --linger-ms=5",
+        setup.broker.bootstrap()
+    );
+    let (result, best) = tuned(&line, false);
+    let page = |driver: &str| {
+        let (mut result, mut maximum) = (result.clone(), result.targets[best.point].clone());
+        maximum.phase = Some(Phase::Maximum);
+        maximum.client.insert("driver".into(), driver.into());
+        result.targets.push(maximum);
+        let file = setup.save("result.json", &result.to_json());
+        String::from_utf8(run(&["bench", "report", &file], "").stdout).expect("text")
+    };
+    assert!(page("librdkafka 2.6").contains("measured with another client, librdkafka 2.6."));
+    let same = page(&result.targets[best.point].client["driver"]);
+    assert!(same.contains("max. records/s") && !same.contains("with another client"));
+}
+
+#[test]
 fn a_driver_that_cannot_be_built_is_named_before_a_broker_starts() {
     for (line, expected) in [
         ("sweep --vary=driver=native,librdkafka", "--driver librdkafka: cannot run cargo"),
