@@ -242,9 +242,10 @@ fn problem(own: &Heartbeat, address: &str, contact: &Contact) -> Option<String> 
             "controller.quorum.voters has the nodes {:?} at {address}, but {:?} here",
             theirs.voters, own.voters
         ),
-        Objection::DuplicateNodeId => {
-            let id = own.node;
-            format!("{address} knows another running node with node.id={id}; choose another ID")
-        }
+        Objection::DuplicateNodeId => format!(
+            "{address} knows another running node with node.id={}; correct the ID of the wrong \
+             one, and start each of the two that has exited",
+            own.node
+        ),
     })
 }

@@ -84,8 +84,9 @@ impl Diagnosis {
 
     pub fn of_unreachable(error: &ClientError) -> Self {
         let mut diagnosis = Self::default();
-        let advice = "Check the address and the network, and that the brokers run. Pass several \
-                      addresses, so that one node cannot hide the others.";
+        let advice = "Check the address and the network, and that the brokers run. A starting \
+                      node responds only once it has a quorum, and logs what it waits for. Pass \
+                      several addresses, so that one node cannot hide the others.";
         diagnosis.add("unreachable", [], format!("No broker responds: {error}."), advice);
         diagnosis
     }
