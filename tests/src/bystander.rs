@@ -75,9 +75,7 @@ pub fn withstand(options: Options, attack: impl FnOnce(SocketAddr)) {
     let bystander = Bystander::start(broker.address());
     attack(broker.address());
     let (count, slowest) = bystander.stop();
-    let code = kernel::resident_file_bytes(broker.pid()).expect("it still runs");
-    let peak = kernel::peak_resident_bytes(broker.pid()).expect("it still runs");
-    let peak = peak - code.saturating_sub(CODE_BYTES);
+    let peak = peak_bytes(&broker);
     println!(
         "{count} requests beside it, slowest answer {slowest:?}; peak memory {} MiB",
         peak >> 20
@@ -88,4 +86,11 @@ pub fn withstand(options: Options, attack: impl FnOnce(SocketAddr)) {
     assert!(peak < 2 * BUDGET_BYTES + REST_BYTES, "{} MiB at its peak", peak >> 20);
     let mut fresh = Connection::open(broker.address()).expect("it still accepts");
     fresh.api_versions().expect("it still answers");
+}
+
+/// The broker's peak of resident memory, with only as much code as [`REST_BYTES`] has room for.
+#[must_use]
+pub fn peak_bytes(broker: &Broker) -> u64 {
+    let code = kernel::resident_file_bytes(broker.pid()).expect("it still runs");
+    kernel::peak_data_bytes(broker.pid()).expect("it still runs") + code.min(CODE_BYTES)
 }

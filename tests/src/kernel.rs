@@ -304,6 +304,13 @@ pub fn resident_file_bytes(pid: u32) -> io::Result<u64> {
     status_kib(pid, "RssFile:")
 }
 
+/// The peak of resident memory without the mapped files. How much of a binary is resident depends
+/// on its build and on the page cache, which holds a file that was just written in large folios.
+pub fn peak_data_bytes(pid: u32) -> io::Result<u64> {
+    let code = resident_file_bytes(pid)?;
+    Ok(peak_resident_bytes(pid)?.saturating_sub(code))
+}
+
 /// The bytes that a process has read from block devices.
 pub fn disk_read_bytes(pid: u32) -> io::Result<u64> {
     let counters = fs::read_to_string(format!("/proc/{pid}/io"))?;

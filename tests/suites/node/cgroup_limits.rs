@@ -106,8 +106,8 @@ fn a_broker_stays_within_a_small_memory_limit() {
     for offset in 0..RECORDS {
         assert!(link.fetch("t", 0, offset).expect("the broker is alive").len() > value.len());
     }
-    let peak_bytes = kernel::peak_resident_bytes(broker.pid()).expect("it runs");
-    assert!(peak_bytes < 96 << 20, "{peak_bytes}");
+    let peak_bytes = kernel::peak_data_bytes(broker.pid()).expect("it runs");
+    assert!(peak_bytes < 48 << 20, "{peak_bytes}");
 }
 
 #[test]

@@ -330,7 +330,7 @@ fn wide_requests_are_decoded_as_there_is_room() {
         link.stream().set_read_timeout(Some(TIMEOUT)).expect("a socket");
         assert_eq!(link.receive().expect("everyone has a turn").0, *sent);
     }
-    let peak = kernel::peak_resident_bytes(broker.pid()).expect("it runs");
+    let peak = bystander::peak_bytes(&broker);
     // What it received and what it copied of that, beside what it decoded.
     let frames = 2 * COUNT as u64 * (1 << 20);
     let bound = DECODED_BYTES_PER_SHARD + frames + BUDGET_BYTES + REST_BYTES;
@@ -422,7 +422,7 @@ fn large_frames_that_never_end_are_bounded_and_harm_no_small_one() {
         stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
         stream.read_exact(&mut [0; 8]).expect("a small request is answered");
     }
-    let peak = kernel::peak_resident_bytes(broker.pid()).expect("it runs");
+    let peak = bystander::peak_bytes(&broker);
     let bound = BEGUN_BYTES_PER_SHARD as u64 + BUDGET_BYTES + REST_BYTES;
     assert!(peak < bound, "{} MiB at its peak", peak >> 20);
 }
@@ -471,8 +471,7 @@ fn bytes_behind_waiting_requests_leave_the_buffers_and_are_bounded() {
     link.create_topic("bystander", 1).expect("it is served");
     link.produce("bystander", 0, b"value").expect("it is served");
     link.produce("bystander", 0, &vec![7; VALUE_BYTES]).expect("a large request is served too");
-    let code = kernel::resident_file_bytes(broker.pid()).expect("it runs");
-    let peak = kernel::peak_resident_bytes(broker.pid()).expect("it runs") - code;
+    let peak = kernel::peak_data_bytes(broker.pid()).expect("it runs");
     // The bytes behind the fetches would alone take this much.
     let bound = BEGUN_BYTES_PER_SHARD as u64 + BUDGET_BYTES + REST_BYTES;
     assert!(peak < bound, "{} MiB at its peak", peak >> 20);
