@@ -61,16 +61,17 @@ fn the_real_clients_report_throttle_time() {
 fn batches_and_requests_are_within_a_tenth_of_the_real_clients() {
     let (bench, mut misses) = (Bench::start(), Vec::new());
     for client in ["java", "librdkafka"] {
-        for load in [
-            "--linger-ms=50",
-            "--linger-ms=500",
-            "--linger-ms=500 --payload=json --compression-type=lz4",
-            "--linger-ms=100 --keys=10k",
-            "--linger-ms=1000 --keys=10k --partitions=4",
-            "--linger-ms=1000 --keys=10k --partitions=200 --batch-size=256k",
+        for (seconds, load) in [
+            (12, "--linger-ms=50"),
+            (12, "--linger-ms=500"),
+            (12, "--linger-ms=500 --payload=json --compression-type=lz4"),
+            (12, "--linger-ms=100 --keys=10k"),
+            (12, "--linger-ms=1000 --keys=10k --partitions=4"),
+            // Java sends one request per second here, and one or two more in a run of any length.
+            (48, "--linger-ms=1000 --keys=10k --partitions=200 --batch-size=256k"),
         ] {
             let [native, real] = ["batch-as", "driver"].map(|flag| {
-                let flags = format!("--{flag}={client} --rate=190 --duration=12 {load}");
+                let flags = format!("--{flag}={client} --rate=190 --duration={seconds} {load}");
                 let target = measure(&bench, &flags);
                 [target.records_per_batch, target.batches_per_request].map(|it| it.expect("known"))
             });
