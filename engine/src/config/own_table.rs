@@ -86,7 +86,7 @@ pub(super) const OWN: &[Definition] = &[
     row("millrace.executor", Rule::OneOf(&["native", "glommio"]), Some("native"),
         "The executor that runs each shard's tasks. `native` is Millrace's own, and `glommio` is \
          that of the glommio crate. glommio needs io_uring, and 512 KiB of locked memory \
-         (`ulimit -l`)."),
+         (`ulimit -l`) per shard."),
     row("millrace.forgotten.directory.ids", Rule::List, Some(""),
         "The ids of data directories that are permanently lost. Partitions that are in no \
          remaining directory are recreated empty, and their records are lost."),
