@@ -137,12 +137,16 @@ fn a_frozen_controller_gives_up_the_quorum_and_its_partitions_and_comes_back() {
     let [sick, second, third] = rig.controller_first();
     rig.cluster.create_topic("orders", &[&[sick, second, third]], &[]);
     let traffic = Traffic::start(&rig.cluster, "orders", 1);
+    let address = rig.address(sick);
+    let mut idle = Connection::open(address).expect("it listens");
+    idle.api_versions().expect("it responds");
     let frozen = Frozen::new(rig.disk(sick));
     rig.wait_for_other_controller(second, sick);
     rig.wait_at(second, "orders", |it| it.leader > 0 && !it.isr.contains(&sick));
     assert_short_pause(&traffic);
 
-    let address = rig.address(sick);
+    // The sick node closes all client connections once, which would also end a command.
+    assert_eq!(idle.receive_frame().expect("the node closes it"), None);
     // A sick node copies the metadata from the controller, so it learns the new leader later.
     rig.wait_at(sick, "orders", |it| it.leader > 0 && it.leader != sick);
     assert_quick_start(address, "greetings");
