@@ -243,7 +243,7 @@ fn shards_beyond_the_memlock_limit_fall_back_to_epoll() {
 #[test]
 fn many_shards_start_within_the_usual_memlock_limit() {
     if may_mount() && broker::may_use_io_uring() {
-        // glommio adds three rings to each shard, for which the manual asks for 512 KiB.
+        // With glommio, the manual asks for 512 KiB of locked memory per shard.
         let is_glommio = std::env::var("MILLRACE_TEST_EXECUTOR").is_ok_and(|it| it == "glommio");
         let shards = if is_glommio { 16 } else { 32 };
         let failed = start_with_locked_memory(8 << 20, shards, "io_uring");
