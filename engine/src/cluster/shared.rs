@@ -284,6 +284,9 @@ impl Shared {
     pub(super) fn admit_connection(&self) -> bool {
         let is_admitted = self.connections.get() < PEER_CONNECTIONS_MAX;
         self.connections.set(self.connections.get() + usize::from(is_admitted));
+        if !is_admitted {
+            crate::peer::warn_of_connection_limit();
+        }
         is_admitted
     }
 

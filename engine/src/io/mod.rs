@@ -34,6 +34,7 @@ mod ring;
 pub(crate) mod round_trip;
 pub mod runtime;
 pub(crate) mod scheduler;
+pub(crate) mod shared_link;
 pub mod sticky;
 mod sys;
 pub mod topology;

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use super::round_trip::RoundTrip;
+use super::shared_link::SharedLink;
 use crate::types::NodeId;
 
 /// A rate from this many bytes per second on limits nothing, and its pauses would round to none.
@@ -75,14 +75,14 @@ struct Limits {
     traffic: [SharedRate; 5],
     followers: [SharedRate; FOLLOWER_LIMITS],
     /// It is locked once for each link that opens.
-    round_trips: Mutex<BTreeMap<NodeId, Weak<RoundTrip>>>,
+    links: Mutex<BTreeMap<NodeId, Weak<SharedLink>>>,
 }
 
 impl Default for NodeRates {
     fn default() -> Self {
-        let (traffic, round_trips) = Default::default();
+        let (traffic, links) = Default::default();
         let followers = std::array::from_fn(|_| SharedRate::default());
-        Self(Arc::new(Limits { traffic, followers, round_trips }))
+        Self(Arc::new(Limits { traffic, followers, links }))
     }
 }
 
@@ -96,9 +96,9 @@ impl NodeRates {
         &self.0.followers[follower.0.unsigned_abs() as usize % FOLLOWER_LIMITS]
     }
 
-    /// The round trip to a follower, which is known for as long as any link holds it.
-    pub(crate) fn round_trip(&self, follower: NodeId) -> Arc<RoundTrip> {
-        let mut all = self.0.round_trips.lock().unwrap_or_else(PoisonError::into_inner);
+    /// What the links to a follower share, for as long as any of them holds it.
+    pub(crate) fn link_to(&self, follower: NodeId) -> Arc<SharedLink> {
+        let mut all = self.0.links.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, it| it.strong_count() > 0);
         let known = all.get(&follower).and_then(Weak::upgrade).unwrap_or_default();
         all.insert(follower, Arc::downgrade(&known));

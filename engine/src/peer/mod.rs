@@ -7,3 +7,15 @@
 pub(crate) mod control;
 pub(crate) mod frame;
 pub(crate) mod replication;
+
+/// Logs the first connection that is refused because a thread serves too many.
+pub(crate) fn warn_of_connection_limit() {
+    static ONCE: std::sync::Once = std::sync::Once::new();
+    ONCE.call_once(|| {
+        crate::notice!(
+            "millrace: refusing connections of other nodes, because one thread already serves {}; \
+             check what else connects to the controller listener",
+            crate::limits::PEER_CONNECTIONS_MAX
+        );
+    });
+}

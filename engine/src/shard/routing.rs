@@ -1,5 +1,7 @@
 //! Takes a request to the shard that owns or leads a partition, on this node or another.
 
+use std::time::Duration;
+
 use crate::{
     io::Env,
     shard::{Shard, failure::Failure, requests::Request},
@@ -18,6 +20,10 @@ pub(super) trait RemoteLeaders {
         id: TopicPartition,
         request: Vec<u8>,
     ) -> Result<Vec<u8>, Failure>;
+
+    /// Completes when a request to the leader of `id` should be given up. If a long frame holds the
+    /// response up at the `timeout`, the time starts again after that frame.
+    async fn call_timeout(&self, id: TopicPartition, timeout: Duration);
 }
 
 /// Sends requests for a part that has no other access to its shard.

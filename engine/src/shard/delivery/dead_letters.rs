@@ -129,7 +129,7 @@ impl<'a, E: Env> LetterWriter<'a, E> {
         let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         let partition = PartitionIndex(source.partition.0 % partitions);
         let request = WriteLetters { target: TopicPartition { topic: topic.id, partition }, batch };
-        let sent = request.send(self.deliveries.env(), self.router).await;
+        let sent = request.send(self.router).await;
         sent.map_err(|failure| match failure {
             Failure::Invalid => {
                 "the topic refuses them; check its cleanup.policy and max.message.bytes"

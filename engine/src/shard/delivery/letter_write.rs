@@ -47,15 +47,16 @@ impl WriteLetters {
     const KIND: i16 = 6;
 
     /// Succeeds when the batch is committed. After a failure it may still be stored.
-    pub(super) async fn send<E: Env>(self, env: &E, router: &Router<E>) -> Result<(), Failure> {
+    pub(super) async fn send<E: Env>(self, router: &Router<E>) -> Result<(), Failure> {
         let leaders = router.remote_leaders();
+        let timeout = leaders.call_timeout(self.target, DEAD_LETTER_TIMEOUT);
         let sending = async {
             if !leaders.leads_here(self.target) {
                 return leaders.call_remote_leader(self.target, self.encode()).await.map(drop);
             }
             router.ask(router.owner(self.target), self).await.unwrap_or(Err(Failure::NotOwner))
         };
-        race(sending, env.sleep(DEAD_LETTER_TIMEOUT)).await.unwrap_or(Err(Failure::Busy))
+        race(sending, timeout).await.unwrap_or(Err(Failure::Busy))
     }
 
     /// The batch is checked like a producer's, because it may come from another node.

@@ -3,13 +3,16 @@
 //! A shard sends all its calls for a node to the shard with its own number, which forwards them to
 //! the partition's owner. Links to the owners themselves would connect every pair of shards.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
-use super::Upstream;
+use super::{LeaderShard, Upstream};
 use crate::{
     coordination::record::Reader,
     io::Env,
-    limits::{REPLICATION_READ_BYTES, TRANSACTION_REQUESTS_PER_LINK},
+    limits::{HEARTBEAT_INTERVAL, REPLICATION_READ_BYTES, TRANSACTION_REQUESTS_PER_LINK},
     peer::replication::{CALL_FORWARDING_LEVEL, ToLeader},
     shard::{
         Shard,
@@ -116,6 +119,18 @@ impl<E: Env> Shard<E> {
     fn leader_of(&self, id: TopicPartition) -> Option<NodeId> {
         Some(self.replicator().image().topic_by_id(id.topic)?.partition(id.partition)?.leader)
     }
+
+    /// The other end of the link that carries the calls about `id`.
+    fn callee(&self, id: TopicPartition) -> Option<LeaderShard> {
+        let image = self.replicator().image();
+        let leader = image.broker(self.leader_of(id)?).filter(|_| image.supports_transactions())?;
+        assert_ne!(leader.node, image.node_id(), "a node has no link to itself");
+        let number = match image.protocol_level() >= CALL_FORWARDING_LEVEL {
+            true => self.id().0 % leader.shards,
+            false => owner_in_cluster(id, leader.shards).0,
+        };
+        Some((leader.peer_address.clone(), number))
+    }
 }
 
 impl<E: Env> RemoteLeaders for Shard<E> {
@@ -124,18 +139,23 @@ impl<E: Env> RemoteLeaders for Shard<E> {
     }
 
     async fn call_remote_leader(&self, id: TopicPartition, request: Vec<u8>) -> Response {
-        let (image, join) = (self.replicator().image(), Join::new(1));
-        let leader = self.leader_of(id).and_then(|leader| image.broker(leader));
-        let leader = leader.filter(|_| image.supports_transactions()).ok_or(Failure::NotOwner)?;
-        assert_ne!(leader.node, image.node_id(), "a node has no link to itself");
-        let number = match image.protocol_level() >= CALL_FORWARDING_LEVEL {
-            true => self.id().0 % leader.shards,
-            false => owner_in_cluster(id, leader.shards).0,
-        };
-        let key = (leader.peer_address.clone(), number);
+        let (key, join) = (self.callee(id).ok_or(Failure::NotOwner)?, Join::new(1));
         let start = || Upstream::start(self, key.clone());
         let upstreams = &self.replicator().upstreams;
         upstreams.borrow_mut().entry(key.clone()).or_insert_with(start).call(request, join.slot(0));
         join.wait().await.pop().flatten().unwrap_or(Err(Failure::NotOwner))
+    }
+
+    async fn call_timeout(&self, id: TopicPartition, timeout: Duration) {
+        self.env().sleep(timeout).await;
+        let key = if self.leads_here(id) { None } else { self.callee(id) };
+        let link = key.and_then(|key| self.replicator().upstreams.borrow().get(&key).cloned());
+        let frame_ms = || link.as_ref()?.long_frame_ms();
+        let Some(mut age_ms) = frame_ms() else { return };
+        while let Some(ms) = frame_ms().filter(|ms| *ms >= age_ms) {
+            age_ms = ms;
+            self.env().sleep(HEARTBEAT_INTERVAL).await;
+        }
+        self.env().sleep(timeout).await;
     }
 }

@@ -39,9 +39,9 @@ use crate::{
         scheduler::IoClass,
     },
     limits::{
-        LANE_READ_BYTES_PER_SECOND, LANE_READS_MAX, LINK_QUEUE_BYTES, PARTITIONS_MAX,
-        REPLICAS_PER_TURN, REPLICATION_READ_BYTES, REPLICATION_WINDOW_BYTES,
-        REPLICATION_WINDOW_BYTES_MAX, TRANSACTION_REQUESTS_PER_LINK,
+        LANE_READ_BYTES_PER_SECOND, LANE_READS_MAX, LINK_QUEUE_BYTES, LINK_SHORT_QUEUE_NS,
+        PARTITIONS_MAX, RECENTLY_HEARD, REPLICAS_PER_TURN, REPLICATION_READ_BYTES,
+        REPLICATION_WINDOW_BYTES, REPLICATION_WINDOW_BYTES_MAX, TRANSACTION_REQUESTS_PER_LINK,
     },
     log::ColdRead,
     peer::{
@@ -93,6 +93,8 @@ pub(super) struct Downstream<E: Env> {
     in_flight: RefCell<LinkQueue>,
     /// Whether the follower has sent an empty frame, which asks for a sign of life.
     owes_frame: Cell<bool>,
+    /// Whether a timer runs after which the link asks for its turn again.
+    is_polling: Cell<bool>,
     /// Requests about transactions that are being served.
     calls: Cell<usize>,
     /// The time since any byte has come, and since credit has come for what is in flight.
@@ -116,6 +118,7 @@ impl<E: Env> Downstream<E> {
             outgoing: RefCell::default(),
             in_flight: RefCell::new(LinkQueue::new()),
             owes_frame: Cell::new(false),
+            is_polling: Cell::new(false),
             calls: Cell::new(0),
             silent_ms: Cell::new(0),
             creditless_ms: Cell::new(0),
@@ -132,6 +135,7 @@ impl<E: Env> Downstream<E> {
         }
         self.link.close();
         self.waiting.take();
+        self.in_flight.borrow_mut().share(Default::default());
         self.feeds.take().values().for_each(Feed::unsubscribe);
     }
 
@@ -148,10 +152,16 @@ impl<E: Env> Downstream<E> {
         // Up to 0.6.0, a follower with nothing to acknowledge keeps credit of under one read.
         let is_waiting = self.in_flight.borrow().bytes() > 0;
         self.creditless_ms.update(|ms| if is_waiting { ms + elapsed_ms } else { 0 });
-        if self.creditless_ms.get() > timeout_ms / 4 {
+        let is_stalled = self.creditless_ms.get() > timeout_ms / 4;
+        if is_stalled {
             self.in_flight.borrow_mut().open_for_old_follower();
             self.resume();
         }
+        // A wait for the other shards' links is not the follower's fault.
+        let now = Duration::from_nanos(self.shard.env().monotonic_ns());
+        let recent_ns = u64::try_from(now.saturating_sub(RECENTLY_HEARD).as_nanos()).unwrap_or(0);
+        let waits_since_ns = self.in_flight.borrow_mut().tick(is_stalled, recent_ns);
+        self.note_progress(waits_since_ns);
         self.admit_waiting();
         // The high watermark may have begun to wait for a feed with a backlog.
         for urgency in [Urgency::SmallBacklog, Urgency::LargeBacklog] {
@@ -297,10 +307,10 @@ impl<E: Env> Downstream<E> {
         true
     }
 
-    /// The follower is still receiving a frame, which is progress although it stores nothing.
-    fn note_long_frame(&self) {
-        if let Some((node, sent_ns)) = self.follower().zip(self.in_flight.borrow().oldest_ns()) {
-            let lag_ms = (self.shard.env().monotonic_ns() - sent_ns) / 1_000_000;
+    /// The follower makes progress, although it has stored nothing of this link since then.
+    fn note_progress(&self, since_ns: Option<u64>) {
+        if let Some((node, since_ns)) = self.follower().zip(since_ns) {
+            let lag_ms = (self.shard.env().monotonic_ns() - since_ns) / 1_000_000;
             self.shard.replicator().pace.borrow_mut().note_progress(Some(node), lag_ms);
         }
     }
@@ -308,10 +318,11 @@ impl<E: Env> Downstream<E> {
     /// Credit beyond what is in flight enlarges the window.
     fn take_credit(&self, bytes: usize) {
         self.creditless_ms.set(0);
-        if bytes == 0 {
-            return self.note_long_frame();
-        }
         let granted = self.in_flight.borrow_mut().release(bytes, self.shard.env().monotonic_ns());
+        if bytes == 0 {
+            // The follower is still receiving a long frame.
+            return self.note_progress(self.in_flight.borrow().oldest_ns());
+        }
         let window = (self.window.get() + granted).min(REPLICATION_WINDOW_BYTES_MAX);
         // The follower grants once. The listener has applied an explicit buffer size already.
         if self.window.replace(window) == REPLICATION_WINDOW_BYTES
@@ -431,9 +442,7 @@ impl<E: Env> Downstream<E> {
                 feed.throttle(self.shard.replicator().rate(partition.id, node, leader), 0);
             });
             if self.follower().is_none() {
-                self.in_flight
-                    .borrow_mut()
-                    .share(self.shard.inner.context.rates().round_trip(node));
+                self.in_flight.borrow_mut().share(self.shard.inner.context.rates().link_to(node));
             }
             self.feeds.borrow_mut().insert(session, feed.clone());
             feed.request_turn();
@@ -479,6 +488,7 @@ impl<E: Env> Downstream<E> {
         let turn_bytes = self.in_flight.borrow().turn_bytes();
         while in_flight() < self.usable_bytes(urgency).min(until)
             && (urgency.is_awaited() || lane.pending.has_room(window))
+            && (urgency == Urgency::Light || (!lane.is_empty() && self.has_turn()))
         {
             if !lane.cold.borrow().is_empty() && self.may_read(urgency) {
                 self.start_read(urgency);
@@ -489,6 +499,20 @@ impl<E: Env> Downstream<E> {
                 lane.cold.borrow_mut().push_back((feed, read));
             }
         }
+    }
+
+    /// Whether the other shards' links leave room. If not, the lanes are served again soon.
+    fn has_turn(self: &Rc<Self>) -> bool {
+        let has_turn = self.in_flight.borrow_mut().take_turn(|| self.shard.env().monotonic_ns());
+        if !has_turn && !self.is_polling.replace(true) {
+            let link = self.clone();
+            self.shard.env().spawn(async move {
+                link.shard.env().sleep(Duration::from_nanos(LINK_SHORT_QUEUE_NS)).await;
+                link.is_polling.set(false);
+                link.resume();
+            });
+        }
+        has_turn
     }
 
     /// A lane sends while less than this is in flight.

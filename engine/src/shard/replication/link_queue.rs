@@ -4,12 +4,14 @@
 //! round trip plus all queues on the way: our buffers, the sockets, routers and proxies. By
 //! Little's law, that time and the bytes in flight give the link's rate. The limit is what the link
 //! carries in a round trip and a short time, plus one frame. As in FAST TCP, that constant part
-//! lets all shards and nodes that share a bottleneck approach equal rates.
+//! lets all shards and nodes that share a bottleneck approach equal rates. The same rule limits
+//! the sum of all links to a follower.
 
 use std::{collections::VecDeque, sync::Arc};
 
+use super::link_turns::LinkTurns;
 use crate::{
-    io::round_trip::RoundTrip,
+    io::shared_link::SharedLink,
     limits::{
         LINK_QUEUE_BYTES, LINK_QUEUE_NS, LINK_SHORT_QUEUE_NS, PEER_FRAME_RECORD_BYTES,
         PROTECTION_NS, REPLICATION_READ_BYTES, REPLICATION_WINDOW_BYTES_MAX,
@@ -23,8 +25,9 @@ struct Round {
     /// Those of them that a high watermark waits for, and those of light topics.
     awaited_bytes: usize,
     light_bytes: usize,
-    /// The bytes in flight then, including these.
+    /// The bytes in flight then, including these: on this link, and on all to its follower.
     depth: usize,
+    shared_depth: usize,
     sent_ns: u64,
 }
 
@@ -38,8 +41,7 @@ pub(super) struct LinkQueue {
     awaited_bytes: usize,
     light_bytes: usize,
     limit: usize,
-    /// The shortest time in which credit has come.
-    round_trip: Arc<RoundTrip>,
+    turns: LinkTurns,
     protected_until_ns: u64,
 }
 
@@ -53,7 +55,7 @@ impl LinkQueue {
             awaited_bytes: 0,
             light_bytes: 0,
             limit: REPLICATION_READ_BYTES,
-            round_trip: Arc::default(),
+            turns: LinkTurns::new(Arc::default()),
             protected_until_ns: 0,
         }
     }
@@ -118,12 +120,27 @@ impl LinkQueue {
         if self.next.light_bytes > 0 {
             self.protected_until_ns = sent_ns + PROTECTION_NS;
         }
-        self.sent.push_back(Round { depth: self.bytes, sent_ns, ..std::mem::take(&mut self.next) });
+        let round = std::mem::take(&mut self.next);
+        let shared_depth = self.turns.send(round.bytes, round.bytes - round.light_bytes);
+        self.sent.push_back(Round { depth: self.bytes, shared_depth, sent_ns, ..round });
     }
 
-    /// Shares its samples with the other links to its follower from now on.
-    pub(super) fn share(&mut self, round_trip: Arc<RoundTrip>) {
-        self.round_trip = round_trip;
+    /// Shares its samples and its turns with the other links to its follower from now on.
+    pub(super) fn share(&mut self, link: Arc<SharedLink>) {
+        self.turns = LinkTurns::new(link);
+        self.turns.send(self.bytes - self.next.bytes, 0);
+    }
+
+    /// See [`LinkTurns::take_turn`].
+    pub(super) fn take_turn(&mut self, now_ns: impl FnOnce() -> u64) -> bool {
+        self.turns.take_turn(now_ns)
+    }
+
+    /// See [`LinkTurns::tick`]. Returns since when the link waits for its turn, if the follower has
+    /// made progress on any link since `recent_ns`.
+    pub(super) fn tick(&mut self, is_stalled: bool, recent_ns: u64) -> Option<u64> {
+        let since_ns = self.turns.tick(is_stalled)?;
+        (!is_stalled && self.turns.shared().progress_ns() >= recent_ns).then_some(since_ns)
     }
 
     /// Takes credit. Returns the part that exceeds what was sent.
@@ -131,39 +148,70 @@ impl LinkQueue {
         let bytes = credit.min(self.bytes - self.next.bytes);
         self.bytes -= bytes;
         self.returned_bytes += bytes;
+        let mut shared_bytes = self.turns.release(bytes, now_ns);
         while let Some(round) = self.sent.pop_front_if(|it| it.bytes <= self.returned_bytes) {
             self.returned_bytes -= round.bytes;
             self.awaited_bytes -= round.awaited_bytes;
             self.light_bytes -= round.light_bytes;
-            self.learn(round, now_ns);
+            self.learn(round, std::mem::take(&mut shared_bytes), now_ns);
         }
         credit - bytes
     }
 
-    /// All rounds of one round trip together move the limit about all the way.
-    fn learn(&mut self, round: Round, now_ns: u64) {
-        let took_ns = (now_ns - round.sent_ns).max(1);
-        let (round_trip_ns, is_probing) = self.round_trip.update(took_ns, now_ns);
+    fn learn(&mut self, round: Round, shared_bytes: usize, now_ns: u64) {
+        let (shared, took_ns) = (self.turns.shared(), (now_ns - round.sent_ns).max(1));
+        let (round_trip_ns, is_probing) = shared.round_trip().update(took_ns, now_ns);
+        let sample = Sample { took_ns, round_trip_ns, is_probing };
+        let fitting = sample.fitting(round.depth, now_ns < self.protected_until_ns);
+        self.limit = approach(self.limit, fitting, round.bytes, round.depth);
+        if shared_bytes > 0 {
+            // The other links must keep the bottleneck busy while one of them starts or ends.
+            let spare_bytes = 2 * round.bytes.max(REPLICATION_READ_BYTES / 2);
+            let fitting = sample.fitting(round.shared_depth, false) + spare_bytes;
+            let bytes = shared_bytes.max(round.bytes).min(round.shared_depth);
+            shared.set_limit(approach(shared.limit(), fitting, bytes, round.shared_depth));
+        }
+    }
+}
+
+/// The time in which credit has come for a round, and the shortest such time.
+#[derive(Clone, Copy)]
+struct Sample {
+    took_ns: u64,
+    round_trip_ns: u64,
+    is_probing: bool,
+}
+
+impl Sample {
+    /// The right limit, if `depth` bytes were in flight.
+    fn fitting(self, depth: usize, protects_light_topics: bool) -> usize {
         let carried_within = |ns: u64| {
-            let bytes = (round.depth as u64).saturating_mul(ns) / took_ns;
+            let bytes = (depth as u64).saturating_mul(ns) / self.took_ns;
             usize::try_from(bytes).unwrap_or(usize::MAX).min(REPLICATION_WINDOW_BYTES_MAX)
         };
-        let most_queued = match now_ns < self.protected_until_ns {
+        let most_queued = match protects_light_topics {
             true => carried_within(LINK_SHORT_QUEUE_NS).max(LINK_QUEUE_BYTES),
             false => usize::MAX,
         };
         let queued = (carried_within(LINK_QUEUE_NS) + PEER_FRAME_RECORD_BYTES).min(most_queued);
-        let fitting = match is_probing {
-            true => carried_within(round_trip_ns / 2) + PEER_FRAME_RECORD_BYTES / 2,
-            false => carried_within(round_trip_ns) + queued,
-        };
-        let step = fitting.abs_diff(self.limit) * round.bytes / round.depth;
-        if fitting > self.limit {
-            self.limit += step;
-        } else if fitting < round.depth {
-            // Otherwise the link had room, and has shown only a part of its rate.
-            self.limit -= step;
+        match self.is_probing {
+            true => carried_within(self.round_trip_ns / 2) + PEER_FRAME_RECORD_BYTES / 2,
+            false => carried_within(self.round_trip_ns) + queued,
         }
+    }
+}
+
+/// The next limit, after `bytes` of `depth` have arrived. All rounds of one round trip together
+/// move it about all the way.
+fn approach(limit: usize, fitting: usize, bytes: usize, depth: usize) -> usize {
+    let step = fitting.abs_diff(limit) * bytes / depth;
+    if fitting > limit {
+        limit + step
+    } else if fitting < depth {
+        limit - step
+    } else {
+        // The link had room, and has shown only a part of its rate.
+        limit
     }
 }
 
@@ -179,12 +227,12 @@ mod tests {
         shards: usize,
         mb_per_s: u64,
         round_trip_ms: impl Fn(u64) -> u64,
-        has_light: bool,
+        (has_light, batch_bytes): (bool, usize),
         seconds: u64,
     ) -> (Vec<f64>, u64) {
         let mut queues: Vec<_> = (0..shards).map(|_| (LinkQueue::new(), 0)).collect();
-        let round_trip = Arc::<RoundTrip>::default();
-        queues.iter_mut().for_each(|(queue, _)| queue.share(round_trip.clone()));
+        let link = Arc::<SharedLink>::default();
+        queues.iter_mut().for_each(|(queue, _)| queue.share(link.clone()));
         let (mut due, mut busy_until_ns, mut longest_ns) = (VecDeque::new(), 0, 0);
         for now_ns in
             (0..seconds * 1_000 * MS).step_by(if mb_per_s < 100 { 1_000_000 } else { 100_000 })
@@ -198,8 +246,11 @@ mod tests {
                 *received += if is_measured { bytes } else { 0 };
             }
             for (shard, (queue, _)) in queues.iter_mut().enumerate() {
-                while now_ns >= shard as u64 * 100 * MS && queue.bytes() < queue.limit() {
-                    let bytes = queue.turn_bytes();
+                while now_ns >= shard as u64 * 100 * MS
+                    && queue.bytes() < queue.limit()
+                    && queue.take_turn(|| now_ns)
+                {
+                    let bytes = queue.turn_bytes().max(batch_bytes);
                     queue.add(bytes, true);
                     queue.protected_until_ns = if has_light { u64::MAX } else { 0 };
                     queue.send(|| now_ns);
@@ -220,12 +271,28 @@ mod tests {
             (1, 3, 30, false, 350),
             (4, 3, 300, true, 700),
             (4, 12, 30, true, 350),
-            (32, 12, 2, false, 1_000),
+            (32, 12, 2, false, 250),
             (4, 125, 150, true, 60),
             (1, 2_000, 0, true, 6),
             (8, 1_000, 80, false, 250),
         ] {
-            let (shares, queue_ms) = share(shards, mb_per_s, |_| round_trip_ms, has_light, 30);
+            let (shares, queue_ms) = share(shards, mb_per_s, |_| round_trip_ms, (has_light, 0), 30);
+            let case = format!("{mb_per_s} MB/s, {round_trip_ms} ms: {shares:.2?}, {queue_ms} ms");
+            assert!(shares.iter().sum::<f64>() > 0.95 && queue_ms <= most_ms, "{case}");
+            assert!(shares.iter().all(|it| *it * shards as f64 > 0.2), "{case}");
+        }
+    }
+
+    #[test]
+    fn many_shards_with_large_batches_queue_only_a_few_of_them() {
+        for (shards, mb_per_s, round_trip_ms, seconds, most_ms) in [
+            (32, 12, 30, 30, 450),
+            (32, 12, 30, 600, 800),
+            (128, 25, 150, 40, 350),
+            (64, 1_000, 80, 20, 150),
+        ] {
+            let (shares, queue_ms) =
+                share(shards, mb_per_s, |_| round_trip_ms, (false, 1_000_000), seconds);
             let case = format!("{mb_per_s} MB/s, {round_trip_ms} ms: {shares:.2?}, {queue_ms} ms");
             assert!(shares.iter().sum::<f64>() > 0.95 && queue_ms <= most_ms, "{case}");
             assert!(shares.iter().all(|it| *it * shards as f64 > 0.2), "{case}");
@@ -234,9 +301,9 @@ mod tests {
 
     #[test]
     fn a_backlog_of_an_hour_has_no_longer_queue_and_a_longer_route_is_noticed() {
-        let (shares, queue_ms) = share(8, 12, |_| 30, false, 3_600);
+        let (shares, queue_ms) = share(8, 12, |_| 30, (false, 0), 3_600);
         assert!(shares.iter().sum::<f64>() > 0.9 && queue_ms <= 450, "{shares:.2?}, {queue_ms} ms");
-        let (shares, _) = share(4, 125, |ms| if ms < 5_000 { 10 } else { 200 }, true, 90);
+        let (shares, _) = share(4, 125, |ms| if ms < 5_000 { 10 } else { 200 }, (true, 0), 90);
         assert!(shares.iter().sum::<f64>() > 0.9, "{shares:.2?}");
     }
 

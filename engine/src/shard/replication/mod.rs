@@ -6,6 +6,7 @@
 //! - `feed`, `downstream`: a leader's side of one subscription, and of one link.
 //! - `subscription`, `upstream`: a follower's side of the same.
 //! - `window`: how many bytes may be on their way to a follower and to its disk.
+//! - `link_queue`, `link_turns`: how many may queue on one link, and on all links to a follower.
 //! - `calls`: requests about transactions, which use the same links.
 //! - `throttles`: the rates at which followers that are not in sync are fed.
 //! - `drains`: leaders that commit what they have appended, because their epochs are about to end.
@@ -31,6 +32,7 @@ pub(super) mod faults;
 mod feed;
 mod impairments;
 mod link_queue;
+mod link_turns;
 mod log_reports;
 mod missing_start;
 mod outgoing;
@@ -361,7 +363,7 @@ impl<E: Env> Shard<E> {
     pub fn serve_follower(&self, link: Rc<dyn Link>) {
         let Some(replicator) = self.inner.replicator.get() else { return };
         if replicator.downstreams.borrow().len() >= PEER_CONNECTIONS_MAX {
-            return;
+            return crate::peer::warn_of_connection_limit();
         }
         let (shard, downstream) = (self.clone(), Downstream::new(self.clone(), link));
         replicator.downstreams.borrow_mut().push(downstream.clone());

@@ -137,6 +137,11 @@ impl<E: Env> Upstream<E> {
         self.is_needed()
     }
 
+    /// For how long the current frame has been arriving, if it has taken more than a tick.
+    pub(super) fn long_frame_ms(&self) -> Option<u64> {
+        Some(self.frameless_ms.get()).filter(|ms| *ms > self.silent_ms.get())
+    }
+
     fn is_needed(&self) -> bool {
         self.unused_ms.get() < KEEPALIVE_MS
     }
@@ -149,13 +154,25 @@ impl<E: Env> Upstream<E> {
                 .broker(crate::types::NodeId(node))
                 .is_some_and(|it| it.peer_address == address)
         };
+        let mut log_at_ns = None;
         while self.is_needed() {
             let connecting = network.connect(address, Destination::Shard(number));
             let limit = PEER_CONNECT_TIMEOUT + network.login_timeout();
-            if let Some(Ok(link)) = race(connecting, env.sleep(limit)).await
-                && link.node().is_none_or(is_at_address)
-            {
-                self.converse(shard, address, link).await;
+            let reason = match race(connecting, env.sleep(limit)).await {
+                Some(Ok(link)) if link.node().is_none_or(is_at_address) => {
+                    self.converse(shard, address, link).await;
+                    None
+                }
+                Some(Ok(_)) => Some("another node has answered".to_owned()),
+                Some(Err(error)) => Some(error.to_string()),
+                None => Some(format!("no answer within {} ms", limit.as_millis())),
+            };
+            // A leader that has died is replaced before this is logged.
+            let (now_ns, delay_ns) = (env.monotonic_ns(), PEER_IDLE_MS * 1_000_000);
+            log_at_ns = reason.as_ref().and(log_at_ns.or(Some(now_ns + delay_ns)));
+            if let Some(reason) = reason.filter(|_| log_at_ns <= Some(now_ns)) {
+                crate::notice!("millrace: cannot open a replication link to {address}: {reason}");
+                log_at_ns = Some(u64::MAX);
             }
             self.unsubscribed.take();
             self.calls.borrow_mut().abandon();

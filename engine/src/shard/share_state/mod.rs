@@ -111,7 +111,7 @@ impl<E: Env> ShareStates<E> {
             let response = leaders.call_remote_leader(target, request.encode()).await.ok()?;
             StateResponse::decode(&response).ok()
         };
-        match race(sending, self.context.env().sleep(SHARE_STATE_TIMEOUT)).await.flatten() {
+        match race(sending, leaders.call_timeout(target, SHARE_STATE_TIMEOUT)).await.flatten() {
             Some(StateResponse::Failed(error)) => Err(error),
             response => response.ok_or(StateError::Unavailable),
         }

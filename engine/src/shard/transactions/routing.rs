@@ -30,7 +30,7 @@ impl<E: Env> Shard<E> {
             let response = self.ask(self.owner(partition), ToLeader(partition, request)).await;
             response.unwrap_or(Err(Failure::NotOwner))
         };
-        let timeout = self.env().sleep(TRANSACTION_REQUEST_TIMEOUT);
+        let timeout = self.call_timeout(partition, TRANSACTION_REQUEST_TIMEOUT);
         race(asking, timeout).await.unwrap_or(Err(Failure::Busy))
     }
 
