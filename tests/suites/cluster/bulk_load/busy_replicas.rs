@@ -9,13 +9,19 @@ use super::{producers::backfill, rig::Rig};
 #[test]
 #[ignore = "needs root, and an idle host for the default fail-over timers"]
 fn the_only_node_that_reaches_the_cap_of_its_volume_is_not_slow() {
-    let device = Some(Model { mb_per_s: 60, ..Model::BASIC });
-    let Some(mut rig) = Rig::start(&[device; 3], &[("millrace.shards", "2")]) else { return };
+    backfill_with_caps([30; 3]);
+    // Two cores cannot fill faster volumes, which would leave the others as idle as these are.
+    backfill_with_caps([125, 125, 30]);
+}
+
+fn backfill_with_caps(caps: [u32; 3]) {
+    let devices = caps.map(|mb_per_s| Some(Model { mb_per_s, ..Model::BASIC }));
+    let Some(mut rig) = Rig::start(&devices, &[("millrace.shards", "2")]) else { return };
     let replicas = [&[&[1, 3][..], &[2, 3]].repeat(5)[..], &[&[1, 2], &[2, 1]]].concat();
     rig.cluster.create_topic("bulk", &replicas, &[]);
     // A light topic would keep the device's queue short.
     rig.cluster.create_topic("idle", &[&[1, 2, 3]], &[]);
-    backfill(&rig, 16, 1_500);
+    backfill(&rig, 8, 4_000);
     let log = rig.cluster.node(3).log();
     assert!(!log.contains("is slow") && rig.isr_shrinks() == 0, "{log}");
 }

@@ -6,12 +6,17 @@ use std::{
 };
 
 use millrace_tests::{
+    broker::{Broker, Options},
     cluster::eventually,
     cluster_admin::partitions_at,
     cluster_records::{Traffic, batch, produce},
+    command,
+    imitated::Model,
     kernel::Signal,
+    mirror::Mirror,
     relay::Path,
     speed,
+    wire::Connection,
 };
 
 use super::{
@@ -95,4 +100,46 @@ fn a_distant_follower_returns_to_the_isr_under_load() {
     let leader = rig.cluster.node(1).address();
     eventually("it is back", || partitions_at(leader, "steady").pop().filter(|it| it.isr == ALL));
     traffic.verify(&mut rig.cluster);
+}
+
+#[test]
+#[ignore = "needs root, and an idle host for the default fail-over timers"]
+fn twelve_shards_take_turns_on_a_narrow_link() {
+    let (path, shards) = (Path { round_trip_ms: 30, mbit_per_s: 25 }, [("millrace.shards", "12")]);
+    let Some(mut rig) = Rig::with_distant_node(path, &shards) else { return };
+    rig.cluster.create_topic("steady", &ROTATED, &[]);
+    let traffic = Traffic::start(&rig.cluster, "steady", 3);
+    check_backlog(&mut rig, &[&ALL], 4, 400);
+    println!("the longest pause was {:.2?}", traffic.longest_pause());
+    traffic.verify(&mut rig.cluster);
+}
+
+/// The record needs the link for 13 s. The mirror's requests time out after 10 s.
+#[test]
+#[ignore = "needs root, and takes a minute"]
+fn our_producer_and_the_mirror_send_a_record_that_takes_longer_than_their_timeouts() {
+    let path = Path { round_trip_ms: 600, mbit_per_s: 3 };
+    let Some(mut rig) = Rig::with_distant_clients(path, Model::SERVER) else { return };
+    let large = ("message.max.bytes", "6000000");
+    let (source, target) =
+        (Broker::start(Options::default().with(large.0, large.1)), rig.cluster.bootstrap());
+    rig.cluster.create_topic("direct", &[&[1]], &[("max.message.bytes", large.1)]);
+    let record = "x".repeat(5_000_000);
+    for (servers, topic) in [(&source.bootstrap(), "copied"), (&target, "direct")] {
+        let settings = [
+            "max.request.size=6000000",
+            "request.timeout.ms=5000",
+            "retries=0",
+            "enable.idempotence=false",
+        ];
+        let mut arguments = vec!["produce", "--bootstrap-server", servers, "--topic", topic];
+        arguments.extend(settings.iter().flat_map(|it| ["--producer-property", it]));
+        let output = command::run(&arguments, &record);
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+    let mut mirror = Mirror::new(&source.bootstrap(), &target).spawn(&["run"]);
+    let address = rig.cluster.node(1).address();
+    let end = || Connection::open(address).ok()?.end_offset("copied", 0).ok();
+    eventually("the record is copied", || end().filter(|it| *it == 1));
+    assert!(mirror.stop().success() && !mirror.log().contains("timed out"), "{}", mirror.log());
 }

@@ -46,11 +46,21 @@ impl ProducerContext for Deliveries {
 }
 
 fn enqueue(rig: &Rig, records: u16, deliveries: &Deliveries) -> ThreadedProducer<Deliveries> {
+    enqueue_with(rig, (records, RECORD_BYTES), &[], deliveries)
+}
+
+fn enqueue_with(
+    rig: &Rig,
+    (records, record_bytes): (u16, u16),
+    settings: &[(&str, &str)],
+    deliveries: &Deliveries,
+) -> ThreadedProducer<Deliveries> {
     let mut config = ClientConfig::new();
+    settings.iter().for_each(|(name, value)| _ = config.set(*name, *value));
     config.set("bootstrap.servers", rig.cluster.bootstrap());
     let producer: ThreadedProducer<_> =
         config.create_with_context(deliveries.clone()).expect("a producer");
-    let value = vec![7_u8; RECORD_BYTES.into()];
+    let value = vec![7_u8; record_bytes.into()];
     for index in 0..i32::from(records) {
         let record = BaseRecord::<(), _>::to("bulk").partition(index % PARTITIONS).payload(&value);
         producer.send(record).map_err(|(error, _)| error).expect("its queue has room");
@@ -58,11 +68,13 @@ fn enqueue(rig: &Rig, records: u16, deliveries: &Deliveries) -> ThreadedProducer
     producer
 }
 
-/// Returns when all records of so many producers are acknowledged.
+/// Returns when all records of so many producers are acknowledged. They send batches of Java's
+/// default size, which go through the journal.
 pub(super) fn backfill(rig: &Rig, producers: i64, records_each: u16) {
     let deliveries = Deliveries::default();
-    let _running: Vec<_> =
-        (0..producers).map(|_| enqueue(rig, records_each, &deliveries)).collect();
+    let start =
+        |_| enqueue_with(rig, (records_each, 15_000), &[("batch.size", "16384")], &deliveries);
+    let _running: Vec<_> = (0..producers).map(start).collect();
     while deliveries.acknowledged.load(Relaxed) < producers * i64::from(records_each) {
         assert_eq!(deliveries.failed.load(Relaxed), 0, "bulk records have failed");
         thread::sleep(Duration::from_millis(100));
@@ -132,15 +144,20 @@ fn a_backlog_for_three_equal_nodes_shrinks_no_isr_and_a_light_producer_overtakes
     }
 }
 
+/// The producer joins an overload, so it is held back while its receive buffer is still small.
 #[test]
 #[ignore = "needs root and an idle host, and measures rates"]
 fn a_distant_producer_that_was_held_back_becomes_as_fast_as_a_new_one() {
     // Only one direction is delayed.
-    let (path, slow) =
-        (Path { round_trip_ms: 200, mbit_per_s: 1_000 }, Model { mb_per_s: 3, ..Model::BASIC });
+    let path = Path { round_trip_ms: 600, mbit_per_s: 200 };
+    let slow = Model { mb_per_s: 3, ..Model::BASIC };
     let Some(mut rig) = Rig::with_distant_clients(path, slow) else { return };
+    // In this private network, the producer's send buffer is not the limit.
+    std::fs::write("/proc/sys/net/ipv4/tcp_wmem", "4096 16384 33554432").expect("a setting");
     rig.cluster.create_topic("bulk", &[&[1][..]; PARTITIONS as usize], &[]);
-    let [held_back, new] = [(); 2].map(|()| {
+    let _others: Vec<_> = (0..4).map(|_| enqueue(&rig, 150, &Deliveries::default())).collect();
+    thread::sleep(Duration::from_secs(4));
+    let [held_back, new] = [8, 0].map(|overload_s| {
         let deliveries = Deliveries::default();
         let _running = enqueue(&rig, 16_000, &deliveries);
         let records_in = |seconds| {
@@ -148,9 +165,9 @@ fn a_distant_producer_that_was_held_back_becomes_as_fast_as_a_new_one() {
             thread::sleep(Duration::from_secs(seconds));
             deliveries.acknowledged.load(Relaxed) - before
         };
-        records_in(6);
+        records_in(overload_s);
         rig.volume(1).set_model(Model::SERVER);
-        records_in(6);
+        records_in(12);
         records_in(5)
     });
     println!("{held_back} records in 5 s, and {new} for a new producer");
