@@ -169,6 +169,20 @@ groups:
           summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} does not run"
           description: "Its partitions and connections are not served. Restart the node."
 
+      - alert: MillraceShardFull
+        expr: >-
+          rate(millrace_shard_cpu_seconds_total[5m]) > 0.85
+          and ignoring (shard)
+          min without (shard) (rate(millrace_shard_cpu_seconds_total[5m])) < 0.4
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} is full while others are idle"
+          description: >-
+            `millrace cluster load` names its heaviest partitions and clients. Run
+            `millrace cluster balance --by load`, or add partitions to the busy topic.
+
       - alert: MillraceCompactionFailing
         expr: increase(millrace_compaction_failures_total[30m]) > 0
         for: 15m

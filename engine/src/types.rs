@@ -14,6 +14,7 @@ pub(crate) mod owner;
 mod set_aside;
 mod stalled_queue;
 mod tier;
+mod work;
 
 use std::fmt;
 
@@ -26,6 +27,7 @@ pub use self::set_aside::SetAsideUsage;
 pub use self::stalled_queue::StalledQueue;
 pub(crate) use self::tier::{Tier, TierId, TierState};
 pub use self::tier::{TierProblem, TierStatus};
+pub use self::work::{RecentWork, Work};
 pub use election::ElectionWait;
 
 /// A log directory has this file once it has been online in a cluster.

@@ -317,6 +317,12 @@ impl BrokerConfig {
         super::socket_buffers::read(&Reader(&self.given.settings))
     }
 
+    /// When connections move between shards.
+    #[must_use]
+    pub fn connection_moves(&self) -> super::ConnectionMoves {
+        super::connection_moves::read(&Reader(&self.given.settings))
+    }
+
     /// `telemetry.max.bytes`.
     #[must_use]
     pub fn telemetry_max_bytes(&self) -> usize {

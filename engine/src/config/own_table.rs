@@ -53,6 +53,17 @@ pub(super) const OWN: &[Definition] = &[
     row("millrace.config.strict", Rule::Boolean, Some("false"),
         "Whether a setting that is unknown or has no effect stops the startup. By default it \
          causes a warning."),
+    row("millrace.connections.move.interval.ms", Rule::Integer(Int, 10, INT_MAX), Some("30000"),
+        "For how long a shard must be a fifth busier than the mean before it hands connections to \
+         other shards."),
+    row("millrace.connections.move.min.percent", Rule::Integer(Int, 0, 100), Some("40"),
+        "A shard that uses less than this share of its core keeps its connections."),
+    row("millrace.connections.move.policy", Rule::OneOf(&["load", "never", "always"]), Some("load"),
+        "With `load`, a busy shard hands client connections to idle ones. `always` moves every \
+         connection at each interval, which is only useful in tests."),
+    row("millrace.connections.placement", Rule::OneOf(&["load", "round-robin"]), Some("load"),
+        "Which shard gets a new client connection. With `load` it is a less busy one, and among \
+         those the one with the fewest connections. With `round-robin` the shards take turns."),
     row("millrace.console.enable", Rule::OneOf(&["auto", "true", "false"]), Some("auto"),
         "Whether `millrace.metrics.listener` serves the read-only web console. With `auto` it \
          does if it is bound to a loopback address, and only to requests for `localhost` or an IP \

@@ -199,6 +199,7 @@ fn start_shard(sim: &Sim, image: Arc<Image>) {
         groups: crate::group::Settings::default(),
         quotas: crate::quota::Settings::default(),
         rates: crate::io::rates::NodeRates::default(),
+        disk_use: Default::default(),
         memory_bytes: 0,
     };
     sim.block_on(Shard::start_alone(setup));

@@ -22,6 +22,9 @@ use crate::limits::{
     DIRECT_ALIGNMENT_BYTES,
 };
 
+/// The totals are wrong by at most one part in this many of the limit.
+const STEPS_PER_SHARE: usize = 128;
+
 /// The limit of all record caches of a broker.
 #[derive(Debug)]
 pub struct CacheBudget {
@@ -107,7 +110,7 @@ impl CacheBudget {
     }
 
     fn used_bytes(&self) -> usize {
-        self.used_bytes.load(Relaxed)
+        read_total(&self.used_bytes)
     }
 }
 
@@ -115,19 +118,52 @@ impl CacheBudget {
 #[derive(Debug)]
 pub(crate) struct CacheAccount {
     budget: Arc<CacheBudget>,
-    used_bytes: AtomicUsize,
+    used: Part,
     /// The part of that which holds recently written batches.
-    written_bytes: AtomicUsize,
+    written: Part,
+}
+
+/// One cache's part of a total. The total follows it in steps, because all shards write the total.
+#[derive(Debug, Default)]
+struct Part {
+    bytes: AtomicUsize,
+    published_bytes: AtomicUsize,
+}
+
+impl Part {
+    fn bytes(&self) -> usize {
+        self.bytes.load(Relaxed)
+    }
+
+    fn publish(&self, total: &AtomicUsize, step_bytes: usize) {
+        let bytes = self.bytes();
+        if bytes.abs_diff(self.published_bytes.load(Relaxed)) > step_bytes {
+            total.fetch_add(bytes.wrapping_sub(self.published_bytes.swap(bytes, Relaxed)), Relaxed);
+        }
+    }
+
+    /// The total, with the exact size of this part.
+    fn total(&self, total: &AtomicUsize) -> usize {
+        read_total(total).saturating_sub(self.published_bytes.load(Relaxed)) + self.bytes()
+    }
+}
+
+/// A total is negative for a moment if one step overtakes another.
+fn read_total(total: &AtomicUsize) -> usize {
+    total.load(Relaxed).cast_signed().max(0).cast_unsigned()
+}
+
+impl Drop for CacheAccount {
+    fn drop(&mut self) {
+        self.used.publish(&self.budget.used_bytes, 0);
+        self.written.publish(&self.budget.written_bytes, 0);
+    }
 }
 
 impl CacheAccount {
     pub(crate) fn open(budget: Arc<CacheBudget>) -> Arc<Self> {
         budget.accounts.fetch_add(1, Relaxed);
-        Arc::new(Self {
-            budget,
-            used_bytes: AtomicUsize::new(0),
-            written_bytes: AtomicUsize::new(0),
-        })
+        Arc::new(Self { budget, used: Part::default(), written: Part::default() })
     }
 
     pub(crate) fn budget(&self) -> &Arc<CacheBudget> {
@@ -135,7 +171,7 @@ impl CacheAccount {
     }
 
     pub(crate) fn used_bytes(&self) -> usize {
-        self.used_bytes.load(Relaxed)
+        self.used.bytes()
     }
 
     /// The part of the limit that this cache can always claim.
@@ -147,36 +183,41 @@ impl CacheAccount {
     pub(crate) fn has_room_for_written(&self, bytes: usize) -> bool {
         let part = |all: usize| all - all / CACHE_READ_SHARE;
         let CacheBudget { written_bytes, limit_bytes, .. } = &*self.budget;
-        self.written_bytes.load(Relaxed) + bytes <= part(self.share_bytes())
-            || written_bytes.load(Relaxed) + bytes <= part(limit_bytes.load(Relaxed))
+        self.written.bytes() + bytes <= part(self.share_bytes())
+            || self.written.total(written_bytes) + bytes <= part(limit_bytes.load(Relaxed))
     }
 
     /// Whether so many more `bytes` of anything else fit.
     pub(crate) fn has_room_for_rest(&self, bytes: usize) -> bool {
-        let rest_bytes = self.used_bytes().saturating_sub(self.written_bytes.load(Relaxed));
+        let CacheBudget { used_bytes, limit_bytes, .. } = &*self.budget;
+        let rest_bytes = self.used_bytes().saturating_sub(self.written.bytes());
         rest_bytes + bytes <= self.share_bytes() / CACHE_READ_SHARE
-            || self.budget.used_bytes() + bytes <= self.budget.limit_bytes.load(Relaxed)
+            || self.used.total(used_bytes) + bytes <= limit_bytes.load(Relaxed)
     }
 
     /// Counts memory that is in use as holding recently written batches.
     pub(crate) fn add_written(&self, bytes: usize) {
-        self.written_bytes.fetch_add(bytes, Relaxed);
-        self.budget.written_bytes.fetch_add(bytes, Relaxed);
+        self.written.bytes.fetch_add(bytes, Relaxed);
+        self.written.publish(&self.budget.written_bytes, self.step_bytes());
     }
 
     pub(crate) fn remove_written(&self, bytes: usize) {
-        self.written_bytes.fetch_sub(bytes, Relaxed);
-        self.budget.written_bytes.fetch_sub(bytes, Relaxed);
+        self.written.bytes.fetch_sub(bytes, Relaxed);
+        self.written.publish(&self.budget.written_bytes, self.step_bytes());
     }
 
     pub(super) fn charge(&self, bytes: usize) {
-        self.used_bytes.fetch_add(bytes, Relaxed);
-        self.budget.used_bytes.fetch_add(bytes, Relaxed);
+        self.used.bytes.fetch_add(bytes, Relaxed);
+        self.used.publish(&self.budget.used_bytes, self.step_bytes());
     }
 
     pub(super) fn refund(&self, bytes: usize) {
-        self.used_bytes.fetch_sub(bytes, Relaxed);
-        self.budget.used_bytes.fetch_sub(bytes, Relaxed);
+        self.used.bytes.fetch_sub(bytes, Relaxed);
+        self.used.publish(&self.budget.used_bytes, self.step_bytes());
+    }
+
+    fn step_bytes(&self) -> usize {
+        self.share_bytes() / STEPS_PER_SHARE
     }
 }
 

@@ -40,7 +40,8 @@ impl SharedRate {
     /// the previous one, so that a mistaken setting can be corrected at once.
     pub(crate) fn reserve(&self, bytes: usize, bytes_per_second: f64, now_ns: u64) -> Range<u64> {
         let (used, rate) = (&*self.0, bytes_per_second.max(1.0));
-        if used.rate.swap(rate.to_bits(), Ordering::Relaxed) != rate.to_bits() {
+        if used.rate.load(Ordering::Relaxed) != rate.to_bits() {
+            used.rate.store(rate.to_bits(), Ordering::Relaxed);
             used.until_ns.store(0, Ordering::Relaxed);
         }
         if rate >= UNLIMITED {

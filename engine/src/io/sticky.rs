@@ -25,7 +25,7 @@ use crate::planted::{AnyBug, is_planted};
 #[derive(Clone, Debug)]
 pub struct StickyDisk<D> {
     disk: D,
-    health: DiskHealth,
+    health: Rc<DiskHealth>,
     metering: Rc<Metering>,
     scheduler: Rc<Scheduler>,
 }
@@ -35,7 +35,7 @@ pub struct StickyDisk<D> {
 pub struct StickyFile<F> {
     file: F,
     path: Rc<Path>,
-    health: DiskHealth,
+    health: Rc<DiskHealth>,
     metering: Rc<Metering>,
     scheduler: Rc<Scheduler>,
     /// Without a class, reads and writes start at once.
@@ -47,7 +47,7 @@ impl<D: Disk> StickyDisk<D> {
     pub(crate) fn new(disk: D, health: DiskHealth, clock: impl Clock + Clone + 'static) -> Self {
         let metering = Rc::new(Metering::new(clock.clone()));
         let scheduler = Rc::new(Scheduler::new(health.device(), metering.meter(), clock));
-        Self { disk, health, metering, scheduler }
+        Self { disk, health: Rc::new(health), metering, scheduler }
     }
 
     pub(crate) fn scheduler(&self) -> &Scheduler {

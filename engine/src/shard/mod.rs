@@ -61,11 +61,12 @@ use std::{
 pub use self::{
     api::{
         calls,
+        connections::{Parcel, move_connection, next_moved_connection},
         fetch_watch::{FetchStatistics, FetchWatch, Pending},
-        limit_use, query, reads,
+        limit_use, load, query, reads,
     },
     background::scrubber::Scrubber,
-    context::log_directory::LogDirectory,
+    context::{disk_use::DiskUse, log_directory::LogDirectory},
     delivery::{
         receipt::{DownloadBudget, Receipt},
         session::ShareSession,
@@ -154,6 +155,8 @@ pub struct ShardSetup<E: Env> {
     /// The rate limits of background transfers. All shards must share them, or each gets the whole
     /// rate.
     pub rates: NodeRates,
+    /// The partitions in each log directory. All shards must share them.
+    pub disk_use: DiskUse,
     /// The memory of the whole node, which the default limits on the state of clients follow. With
     /// 0 they have their lowest values.
     pub memory_bytes: u64,
@@ -170,7 +173,7 @@ impl<E: Env> ShardSetup<E> {
         directories: Vec<LogDirectory<E>>,
         image: Arc<Image>,
     ) -> Self {
-        let (absent, offline, groups, quotas, rates) = Default::default();
+        let (absent, offline, groups, quotas, rates, disk_use) = Default::default();
         Self {
             id,
             count,
@@ -183,6 +186,7 @@ impl<E: Env> ShardSetup<E> {
             groups,
             quotas,
             rates,
+            disk_use,
             memory_bytes: 0,
         }
     }

@@ -68,7 +68,9 @@ pub(super) async fn run<E: Env>(
                 if !delay.is_zero() {
                     shard.env().sleep(delay).await;
                 }
-                let to = balancer.borrow_mut().pick(shard.env().monotonic_ns());
+                let to = balancer
+                    .borrow_mut()
+                    .pick(shard.env().monotonic_ns(), || shard.env().next_u64());
                 shard.give_connection(to, Arrival { accepted, listener: index });
             }
             Err(error) => {

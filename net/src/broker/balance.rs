@@ -1,123 +1,134 @@
-//! Chooses the least busy shard for a new connection.
+//! Chooses the shard for a new connection: a less busy one, and among similar ones the one with the
+//! fewest connections.
 //!
 //! A new connection shows in its shard's CPU use only later, so it counts with an assumed load at
-//! first. A burst therefore spreads evenly. Shards that are about equally busy take turns.
-
-use std::{
-    collections::VecDeque,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
-};
+//! first. A burst therefore spreads evenly. Ties are decided at random, because clients open their
+//! connections in a fixed pattern.
 
 use millrace_engine::types::ShardId;
 
-use crate::limits::{NEW_CONNECTION_PERCENT, SHARD_LOAD_PERIOD_NS};
-
-/// The recent CPU use of each shard, in percent. Clones share it.
-#[derive(Clone)]
-pub(super) struct ShardLoads {
-    percents: Arc<[AtomicU64]>,
-    /// A shard that waits for a shared CPU looks idle, so such shards report nothing.
-    shares_cpus: bool,
-}
-
-impl ShardLoads {
-    pub(super) fn new(shards: usize, shares_cpus: bool) -> Self {
-        Self { percents: (0..shards).map(|_| AtomicU64::new(0)).collect(), shares_cpus }
-    }
-
-    fn of(&self, shard: ShardId) -> &AtomicU64 {
-        &self.percents[usize::from(shard.0)]
-    }
-
-    /// A function that `shard` calls regularly with the monotonic time and its thread's CPU time.
-    pub(super) fn reporter(self, shard: ShardId) -> impl FnMut(u64, u64) {
-        let mut sample = None;
-        move |now_ns, cpu_ns| {
-            let (then_ns, used_ns) = *sample.get_or_insert((now_ns, cpu_ns));
-            if !self.shares_cpus && now_ns >= then_ns + SHARD_LOAD_PERIOD_NS {
-                self.of(shard).store((cpu_ns - used_ns) * 100 / (now_ns - then_ns), Relaxed);
-                sample = Some((now_ns, cpu_ns));
-            }
-        }
-    }
-}
+use crate::{
+    limits::{NEW_CONNECTION_PERCENT, SHARD_LOAD_PERIOD_NS},
+    recorder::LoadBoard,
+};
 
 /// Picks among the shards of one node.
 pub(super) struct Balancer {
-    loads: ShardLoads,
-    /// Each shard with its connections of this burst. The one that was picked last is at the back.
-    shards: VecDeque<(ShardId, u64)>,
+    board: LoadBoard,
+    /// Each shard with its connections of this burst.
+    shards: Vec<(ShardId, u64)>,
     burst_end_ns: u64,
+    is_round_robin: bool,
 }
 
 impl Balancer {
     /// `shards` is not empty.
-    pub(super) fn among(shards: impl Iterator<Item = ShardId>, loads: ShardLoads) -> Self {
-        Self { loads, shards: shards.map(|shard| (shard, 0)).collect(), burst_end_ns: 0 }
+    pub(super) fn among(shards: impl Iterator<Item = ShardId>, board: LoadBoard) -> Self {
+        Self {
+            board,
+            shards: shards.map(|shard| (shard, 0)).collect(),
+            burst_end_ns: 0,
+            is_round_robin: false,
+        }
     }
 
-    pub(super) fn pick(&mut self, now_ns: u64) -> ShardId {
+    /// The same, but with `is_round_robin` it ignores the load.
+    pub(super) fn in_turn_if(self, is_round_robin: bool) -> Self {
+        Self { is_round_robin, ..self }
+    }
+
+    /// Returns the shard, which must take the connection's seat.
+    pub(super) fn pick(&mut self, now_ns: u64, mut random: impl FnMut() -> u64) -> ShardId {
+        if self.is_round_robin {
+            let (next, _) = self.shards[0];
+            self.shards.rotate_left(1);
+            self.board.expect(next);
+            return next;
+        }
         if now_ns >= self.burst_end_ns {
             self.burst_end_ns = now_ns + SHARD_LOAD_PERIOD_NS;
             self.shards.iter_mut().for_each(|(_, added)| *added = 0);
         }
-        let percent = |shard| self.loads.of(shard).load(Relaxed);
-        let least = self.shards.iter().map(|(shard, _)| percent(*shard)).min().unwrap_or(0);
-        let best = (0..self.shards.len()).min_by_key(|at| {
-            let (shard, added) = self.shards[*at];
-            percent(shard).saturating_sub(least) / NEW_CONNECTION_PERCENT + added
+        let board = &self.board;
+        let percents = || self.shards.iter().map(|(shard, _)| board.busy_percent(*shard));
+        let least = percents().min().unwrap_or(0);
+        let class = |percent: u64| percent.saturating_sub(least) / NEW_CONNECTION_PERCENT;
+        let busiest = class(percents().max().unwrap_or(0));
+        let best = self.shards.iter_mut().min_by_key(|(shard, added)| {
+            let expected = (class(board.busy_percent(*shard)) + *added).min(busiest);
+            (expected, board.connections(*shard), random())
         });
-        let (shard, added) =
-            best.and_then(|at| self.shards.remove(at)).expect("a node has a shard");
-        self.shards.push_back((shard, added + 1));
-        shard
+        let (shard, added) = best.expect("a node has a shard");
+        *added += 1;
+        board.expect(*shard);
+        *shard
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use millrace_engine::io::fake::Random;
+
     use super::*;
+    use crate::wire::ApiId;
 
-    /// The shards that get `count` connections, which arrive `apart_ms` from each other.
-    fn picks(percents: [u64; 3], count: u64, apart_ms: u64) -> Vec<u16> {
-        picks_with(ShardLoads::new(3, false), percents, count, apart_ms)
-    }
-
-    fn picks_with(loads: ShardLoads, percents: [u64; 3], count: u64, apart_ms: u64) -> Vec<u16> {
+    /// How many of `count` connections each shard gets, if they arrive `apart_ms` from each other.
+    fn picks(shares_cpus: bool, percents: [u64; 3], count: u64, apart_ms: u64) -> [u64; 3] {
+        let (board, mut random) = (LoadBoard::new(3, shares_cpus), Random::new(1));
         for (shard, percent) in (0..3).zip(percents) {
-            let mut report = loads.clone().reporter(ShardId(shard));
-            report(5, 7);
-            report(5 + SHARD_LOAD_PERIOD_NS, 7 + SHARD_LOAD_PERIOD_NS / 100 * percent);
+            board.report(ShardId(shard), percent * 10_000_000, 0, 0);
         }
-        let mut balancer = Balancer::among((0..3).map(ShardId), loads);
-        (0..count).map(|number| balancer.pick(number * apart_ms * 1_000_000).0).collect()
+        let mut balancer = Balancer::among((0..3).map(ShardId), board.clone());
+        (0..count).for_each(|it| _ = balancer.pick(it * apart_ms * 1_000_000, || random.bits()));
+        [0, 1, 2].map(|shard| board.connections(ShardId(shard)).1)
     }
 
     #[test]
-    fn similar_shards_take_turns() {
+    fn similar_shards_and_those_that_share_cpus_get_equally_many() {
         for apart_ms in [0, 300, 600, 5_000] {
-            assert_eq!(picks([60, 40, 55], 7, apart_ms), [0, 1, 2, 0, 1, 2, 0]);
+            assert_eq!(picks(false, [60, 40, 55], 6, apart_ms), [2; 3]);
+            assert_eq!(picks(true, [90, 10, 5], 6, apart_ms), [2; 3]);
         }
-    }
-
-    #[test]
-    fn shards_that_share_cpus_always_take_turns() {
-        assert_eq!(picks_with(ShardLoads::new(3, true), [90, 10, 5], 6, 400), [0, 1, 2, 0, 1, 2]);
     }
 
     #[test]
     fn single_connections_avoid_a_busy_shard() {
-        assert_eq!(picks([90, 10, 5], 6, 400), [1, 2, 1, 2, 1, 2]);
-        assert_eq!(picks([90, 50, 5], 3, 2_000), [2; 3]);
+        assert_eq!(picks(false, [90, 10, 5], 6, 400), [0, 3, 3]);
+        assert_eq!(picks(false, [90, 50, 5], 3, 2_000), [0, 0, 3]);
     }
 
     #[test]
     fn a_burst_spreads_evenly() {
-        let picks = picks([90, 10, 5], 300, 1);
-        let counts = [0, 1, 2].map(|shard| picks.iter().filter(|it| **it == shard).count());
-        assert_eq!(counts, [98, 101, 101]);
+        assert_eq!(picks(false, [90, 10, 5], 300, 1), [100; 3]);
+    }
+
+    #[test]
+    fn no_pattern_of_connecting_and_closing_skews_the_shards() {
+        let mut random = Random::new(2);
+        for shards in 1..=128 {
+            let board = LoadBoard::new(shards.into(), false);
+            let mut balancer = Balancer::among((0..shards).map(ShardId), board.clone());
+            // The connections before the one for records, and how many of them stay open.
+            let (others, apart_ns) = (random.below(4), random.pick(&[0, 30_000_000, 1 << 31]));
+            let (kept, leaves_each) = (random.below(others + 1), random.pick(&[2, 3, 1_000]));
+            let (mut clients, mut now_ns) = (Vec::new(), 0);
+            for number in 1..=4 * usize::from(shards) {
+                now_ns += apart_ns;
+                let mut open = |api| {
+                    let shard = balancer.pick(now_ns, || random.bits());
+                    let seat = board.seat(shard);
+                    seat.note_request(api);
+                    (shard, seat)
+                };
+                let mut idle: Vec<_> = (0..others).map(|_| open(ApiId::Metadata)).collect();
+                clients.push((open(ApiId::Produce), idle.split_off(others - kept)));
+                if number % leaves_each == 0 {
+                    clients.remove(0);
+                }
+            }
+            let count = |shard| clients.iter().filter(|it| it.0.0 == ShardId(shard)).count();
+            let most = (0..shards).map(count).max().expect("a shard");
+            assert!(most <= clients.len().div_ceil(shards.into()) + 1, "{most} on one of {shards}");
+        }
     }
 }

@@ -67,7 +67,7 @@ use crate::{
     conn::ConnectionCounts,
     handler::Nodes,
     monitor::{MetadataWatch, Monitor},
-    recorder::ShardFeed,
+    recorder::{LoadBoard, ShardFeed},
     security::NodeSecurity,
 };
 
@@ -85,10 +85,11 @@ struct Plan {
     online_version: AtomicU64,
     address_counts: AddressCounts,
     connection_counts: ConnectionCounts,
-    loads: balance::ShardLoads,
+    loads: LoadBoard,
     scrubber: Scrubber,
     /// The rate limits of background transfers.
     rates: NodeRates,
+    disk_use: millrace_engine::shard::DiskUse,
     nodes: Arc<Nodes>,
     /// By node; taken by shard 0, which accepts.
     sockets: Mutex<Vec<Vec<Listener>>>,
@@ -198,9 +199,10 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
         last_uploads: Arc::default(),
         offline: OfflinePartitions::default(),
         connection_counts: ConnectionCounts::new(&config),
-        loads: balance::ShardLoads::new(options.shards, options.allow_shared_cpus),
+        loads: LoadBoard::new(options.shards, options.allow_shared_cpus),
         scrubber: Scrubber::default(),
         rates: NodeRates::default(),
+        disk_use: Default::default(),
         quotas: quota_settings(&config.quotas),
         config,
         security,

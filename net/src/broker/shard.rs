@@ -16,7 +16,6 @@ use millrace_engine::{
         file::RealDisk,
         race,
         runtime::{MemoryScale, RealEnv, ShardContext},
-        thread_cpu_ns,
     },
     limits::{CLEAN_KEYS_MAX_BYTES, CLEAN_KEYS_MIN_BYTES},
     log::{CleanerLimits, JournalOptions},
@@ -27,7 +26,10 @@ use millrace_engine::{
 
 use super::{Plan, Ready, accept, address_limit::AddressLimit, balance::Balancer};
 use crate::{
-    conn::{self, Connections},
+    conn::{
+        self, Connections,
+        rebalance::{self, Rebalancer},
+    },
     handler::{
         Broker, DecodedRequests, DiskQueues, LoginTurns, ProducerIds, ResponseBudgets, Semaphore,
         Settings,
@@ -46,7 +48,8 @@ pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
     let env = shard.env().clone();
     let (recorder, metrics) = match plan.config.metrics_listener {
         Some(_) => {
-            let (recorder, feed) = Recorder::start(&shard, plan.config.listeners.len());
+            let (recorder, feed) =
+                Recorder::start(&shard, plan.config.listeners.len(), plan.loads.clone());
             (recorder, vec![feed])
         }
         None => (Rc::default(), Vec::new()),
@@ -57,9 +60,10 @@ pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
     let broker = Rc::new(broker_of(&plan, shard.clone(), recorder));
     let connections =
         Connections::of_node(broker.clone(), plan.memory_scale, plan.connection_counts.clone());
-    let mut report_load = plan.loads.clone().reporter(shard.id());
-    let each_round = move |now_ns| report_load(now_ns, thread_cpu_ns());
-    env.spawn(conn::sweep::run_with(connections.clone(), each_round));
+    let mut rebalancer = Rebalancer::new(connections.clone());
+    env.spawn(conn::sweep::run_with(connections.clone(), move |now_ns| rebalancer.round(now_ns)));
+    env.spawn(conn::moves::receive(connections.clone()));
+    env.spawn(rebalance::force_moves(connections.clone()));
     if broker.quorum.is_some() {
         env.spawn(ProducerIds::keep_reserved(broker.clone()));
     }
@@ -105,7 +109,9 @@ fn start_accepting(broker: &Broker, plan: &Plan) {
     let (shard, rate) = (&broker.shard, accept::CreationRate::default());
     for (node, listeners) in (0..).zip(sockets) {
         let shards = plan.nodes.shards_at(node, shard.count());
-        let balancer = Rc::new(RefCell::new(Balancer::among(shards, plan.loads.clone())));
+        let is_round_robin = plan.config.connection_moves().is_round_robin;
+        let balancer = Balancer::among(shards, plan.loads.clone()).in_turn_if(is_round_robin);
+        let balancer = Rc::new(RefCell::new(balancer));
         for (index, listener) in listeners.into_iter().enumerate() {
             let (shards, recorder) = (balancer.clone(), broker.recorder.clone());
             let task = accept::run(shard.clone(), listener, index, shards, rate.clone(), recorder);
@@ -176,6 +182,7 @@ async fn open(
     setup.memory_bytes = plan.memory_bytes;
     setup.quotas = plan.quotas;
     setup.rates = plan.rates.clone();
+    setup.disk_use = plan.disk_use.clone();
     let shard = Box::pin(Shard::start_with(setup, mesh, replication)).await;
     if let Some(((control, _), vitals)) = plan.member.as_ref().zip(shard.vitals()) {
         control.watch(vitals);
@@ -246,6 +253,8 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
         dead_letter_topics: RefCell::default(),
         nodes: plan.nodes.clone(),
         recorder,
+        loads: plan.loads.clone(),
+        topics: Default::default(),
         listeners: plan.security.listeners().to_vec(),
         logins: LoginTurns::default(),
     }
@@ -256,8 +265,8 @@ async fn serve(broker: &Rc<Broker>, connections: &Rc<Connections>, mut limit: Ad
     let env = broker.shard.env();
     while let Some(arrival) = broker.shard.next_connection().await {
         // Over a limit, dropping the socket closes it.
-        let (address, config) =
-            (arrival.accepted.peer().ip(), broker.shard.image().config().clone());
+        let (seat, image) = (broker.loads.seat(broker.shard.id()), broker.image());
+        let (address, config) = (arrival.accepted.peer().ip(), image.config());
         // As in Kafka (KIP-402), clients cannot lock the operator out of the inter-broker listener.
         let is_exempt = broker.config.listeners.len() > 1
             && arrival.listener == broker.config.inter_broker_index();
@@ -267,11 +276,8 @@ async fn serve(broker: &Rc<Broker>, connections: &Rc<Connections>, mut limit: Ad
             continue;
         };
         if let Some(place) = limit.take(env, config.connection_limits(), address).await {
-            let connections = connections.clone();
-            env.spawn(async move {
-                conn::serve(connections, arrival).await;
-                drop((place, on_node));
-            });
+            let places = Box::new((place, on_node));
+            env.spawn(conn::serve_placed(connections.clone(), arrival, Some(seat), places));
         } else {
             broker.recorder.refused(Refusal::AddressLimit, address, env.monotonic_ns());
         }

@@ -12,8 +12,10 @@ mod counts;
 mod frames;
 mod login;
 mod memory;
+pub(crate) mod moves;
 mod overload;
 mod probe;
+pub(crate) mod rebalance;
 mod receive;
 mod slow_client;
 mod socket_buffer;
@@ -21,6 +23,7 @@ pub mod sweep;
 #[cfg(test)]
 mod tests;
 mod unsent_records;
+mod usage;
 mod wait;
 mod writer;
 
@@ -50,18 +53,20 @@ use self::{
     counts::Place,
     frames::Frames,
     memory::MemoryUse,
+    moves::{Departure, Moving, Places},
     probe::Probe,
     receive::receive,
     slow_client::RequestRate,
     socket_buffer::{SocketBuffer, SocketGrowth},
     unsent_records::UnsentRecords,
+    usage::Usage,
     wait::{Wait, pause_reading},
 };
 pub(crate) use self::{controller::ControllerConnections, counts::ConnectionCounts};
 use crate::{
     handler::{self, Broker, Peer, ProduceTimeout, QuotaCharge, Semaphore, produce},
     limits,
-    recorder::Refusal,
+    recorder::{Refusal, Seat},
     security::{Admission, Ticket, tls::Transport},
     wire::{ApiHeader, ApiId, Cursor, DecodeError, InvalidRequest, frame::cap_bytes},
 };
@@ -139,6 +144,8 @@ struct Shared {
     unsent_records: UnsentRecords,
     /// The last value of [`Stream::send_progress`].
     send_progress: Cell<u32>,
+    usage: Usage,
+    moving: Moving,
 }
 
 impl Shared {
@@ -174,8 +181,10 @@ impl Shared {
     /// Closes without waiting for answers to be taken.
     fn end(&self) {
         self.close();
-        self.tls.get().inspect(|tls| tls.close(&self.stream));
-        self.stream.shutdown();
+        if !self.moving.has_left() {
+            self.tls.get().inspect(|tls| tls.close(&self.stream));
+            self.stream.shutdown();
+        }
     }
 }
 
@@ -192,6 +201,8 @@ pub struct Connections {
     list: RefCell<BTreeMap<u64, Weak<Shared>>>,
     /// The number of the connection that came last.
     last: Cell<u64>,
+    /// The requests that they have started.
+    requests: Cell<u64>,
     /// Bytes of begun frames that they hold together.
     begun_bytes: Cell<usize>,
     budget: RequestBudget,
@@ -246,6 +257,7 @@ impl Connections {
             memory_scale,
             list: RefCell::default(),
             last: Cell::new(0),
+            requests: Cell::new(0),
             begun_bytes: Cell::new(0),
             budget: RequestBudget::new(memory_scale),
             queued_bytes: Cell::new(0),
@@ -288,14 +300,26 @@ impl Drop for Shared {
 }
 
 impl Shared {
-    fn new(connections: &Rc<Connections>, arrival: Arrival) -> Rc<Self> {
+    fn new(connections: &Rc<Connections>, arrival: Arrival, seat: Option<Seat>) -> Rc<Self> {
+        connections.broker.recorder.connected(arrival.listener);
+        let peer = connections.broker.new_peer(arrival.listener, arrival.accepted.peer());
+        let stream = Stream::attach(arrival.accepted);
+        let shared = Self::of(connections, stream, peer, Usage::new(seat), Probe::default());
+        shared.socket_buffer.start(&shared.stream);
+        shared
+    }
+
+    fn of(
+        connections: &Rc<Connections>,
+        stream: Stream,
+        peer: Peer,
+        usage: Usage,
+        probe: Probe,
+    ) -> Rc<Self> {
         let broker = connections.broker.clone();
         let now_ns = broker.shard.env().monotonic_ns();
         let number = connections.next_number();
-        broker.recorder.connected(arrival.listener);
-        let peer = broker.new_peer(arrival.listener, arrival.accepted.peer());
-        let stream = Stream::attach(arrival.accepted);
-        let socket_buffer = SocketBuffer::new(connections.socket_growth.clone(), &stream);
+        let socket_buffer = SocketBuffer::new(connections.socket_growth.clone());
         let shared = Rc::new(Self {
             number,
             peer,
@@ -319,7 +343,7 @@ impl Shared {
             reservation: RefCell::default(),
             request_rate: RequestRate::default(),
             socket_buffer,
-            probe: Probe::default(),
+            probe,
             producer: Producer::default(),
             queued: MemoryUse::default(),
             taking_bytes: Cell::new(0),
@@ -327,35 +351,57 @@ impl Shared {
             unsent_records: UnsentRecords::default(),
             send_progress: Cell::new(0),
             unsent_own: MemoryUse::default(),
+            usage,
+            moving: Moving::default(),
         });
         connections.list.borrow_mut().insert(number, Rc::downgrade(&shared));
         shared
     }
 }
 
-/// Serves one connection until it ends, on the calling shard.
+/// Serves one connection on the calling shard, until it ends or moves to another.
 pub async fn serve(connections: Rc<Connections>, arrival: Arrival) {
+    serve_placed(connections, arrival, None, Box::new(())).await;
+}
+
+/// As [`serve`], for a connection that the node has counted.
+pub(crate) async fn serve_placed(
+    connections: Rc<Connections>,
+    arrival: Arrival,
+    seat: Option<Seat>,
+    places: Places,
+) {
     // Over the limit, dropping the socket closes it.
     let place =
         connections.counts.take_of_listener(connections.broker.image().config(), arrival.listener);
-    let Some(_place) = place else {
+    let Some(place) = place else {
         let (broker, address) = (&connections.broker, arrival.accepted.peer().ip());
         let now_ns = broker.shard.env().monotonic_ns();
         return broker.recorder.refused(Refusal::ListenerLimit, address, now_ns);
     };
-    let shared = Shared::new(&connections, arrival);
-    connections.broker.shard.env().spawn(writer::run(shared.clone()));
-    read(&shared).await;
-    shared.release_request();
-    shared.close();
+    run(Shared::new(&connections, arrival, seat), None, Box::new((places, place))).await;
 }
 
-/// Reads until the client ends, breaks a rule or idles too long, or the broker stops.
-async fn read(shared: &Rc<Shared>) {
+/// A connection that has moved here brings its `unread` bytes.
+async fn run(shared: Rc<Shared>, unread: Option<Frames>, places: Places) {
+    shared.broker.shard.env().spawn(writer::run(shared.clone()));
+    let departure = read(&shared, unread).await;
+    shared.release_request();
+    shared.close();
+    if let Some(departure) = departure {
+        Box::pin(moves::send(shared, departure, places)).await;
+    }
+}
+
+/// Reads until the client ends, breaks a rule or idles too long, the broker stops, or the
+/// connection is ready to move.
+async fn read(shared: &Rc<Shared>, unread: Option<Frames>) -> Option<Box<Departure>> {
     let frame_cap_bytes = shared.broker.settings.frame_cap_bytes;
-    let mut frames = Frames::new(cap_bytes(shared.peer.authenticated, frame_cap_bytes));
-    if !shared.peer.authenticated && !Box::pin(login::run(shared, &mut frames)).await {
-        return;
+    let is_logged_in = shared.peer.authenticated || unread.is_some();
+    let mut frames =
+        unread.unwrap_or_else(|| Frames::new(cap_bytes(is_logged_in, frame_cap_bytes)));
+    if !is_logged_in && !Box::pin(login::run(shared, &mut frames)).await {
+        return None;
     }
     frames.set_cap(frame_cap_bytes);
     while !shared.closing.get() {
@@ -363,17 +409,26 @@ async fn read(shared: &Rc<Shared>) {
         if shared.peer.throttle.is_unread() && shared.reservation.borrow().is_none() {
             wait_out_throttle(shared, &mut frames).await;
         }
+        if shared.moving.is_planned()
+            && let Some(departure) = Box::pin(moves::depart(shared, &mut frames)).await
+        {
+            return Some(departure);
+        }
         let goes_on = match frames.next() {
             Ok(Some(frame)) => !shared.closing.get() && take(shared, &mut frames, frame).await,
             Ok(None) => receive(shared, &mut frames).await.is_some(),
             // Few connections need this limit, so it is only looked up now.
             Err(_) if frames.set_group_cap(group_cap_bytes(&shared.broker)) => true,
-            Err(_) => return shared.broker.report_invalid(&shared.peer, &frames.refused()),
+            Err(_) => {
+                shared.broker.report_invalid(&shared.peer, &frames.refused());
+                false
+            }
         };
         if !goes_on {
-            return;
+            break;
         }
     }
+    None
 }
 
 /// The longest JoinGroup or SyncGroup request.
@@ -422,6 +477,9 @@ async fn start(shared: &Shared, mut frame: Chain) -> Option<(handler::Kind, Queu
     let (broker, peer) = (&shared.broker, &shared.peer);
     let (row, header) = header_of(shared, &frame)?;
     let (api, frame_bytes, received_ns) = (header.key, frame.len(), shared.heard_ns.get());
+    shared.usage.count_request(&header, frame_bytes, received_ns);
+    shared.connections.requests.update(|count| count + 1);
+    shared.moving.note_request(row.kind);
     // The frame may have waited in the buffer, so the time of its arrival does not count.
     peer.admits(api, broker.shard.env()).then_some(())?;
     // The first request of a connection comes before the kernel has grown its buffer.

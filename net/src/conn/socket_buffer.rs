@@ -45,10 +45,7 @@ pub(super) struct SocketBuffer {
 }
 
 impl SocketBuffer {
-    pub(super) fn new(shard: Rc<SocketGrowth>, stream: &Stream) -> Self {
-        if let Some(bytes) = shard.chosen_bytes {
-            stream.set_buffer(BufferKind::Receive, bytes.min(SOCKET_BUFFER_BYTES_MIN / 2));
-        }
+    pub(super) fn new(shard: Rc<SocketGrowth>) -> Self {
         let (grown_bytes, unchecked_bytes, is_fixed, is_held_back) = Default::default();
         Self {
             shard,
@@ -58,6 +55,28 @@ impl SocketBuffer {
             is_fixed,
             is_held_back,
         }
+    }
+
+    /// Sizes the buffer of a new connection.
+    pub(super) fn start(&self, stream: &Stream) {
+        if let Some(bytes) = self.shard.chosen_bytes {
+            stream.set_buffer(BufferKind::Receive, bytes.min(SOCKET_BUFFER_BYTES_MIN / 2));
+        }
+    }
+
+    /// Lifts this shard's limits from a connection that moves.
+    pub(super) fn release(&self, stream: &Stream) {
+        if self.is_held_back.get() {
+            self.hold_back(stream, None);
+        }
+        if self.is_fixed.get() && self.shard.chosen_bytes.is_none() {
+            stream.let_receive_buffer_grow();
+        }
+    }
+
+    /// Counts the buffer of a connection that has moved here.
+    pub(super) fn resume(&self, stream: &Stream) {
+        self.set_grown(stream.receive_buffer_bytes().saturating_sub(SOCKET_BUFFER_BYTES_MIN));
     }
 
     /// Checks the buffer now and then, because reading makes it grow.

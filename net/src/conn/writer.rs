@@ -11,6 +11,7 @@ use crate::{handler, limits, wire::ApiId};
 pub(super) async fn run(shared: Rc<Shared>) {
     while let Some(Queued { work, bytes, api, received_ns }) = next(&shared).await {
         let answered = answer(&shared, api, work).await;
+        shared.moving.set_responding(true);
         shared.answered(bytes);
         let sent = match answered {
             Some(Some(answer)) => send(&shared, api, answer).await,
@@ -18,6 +19,7 @@ pub(super) async fn run(shared: Rc<Shared>) {
             Some(None) => true,
             None => false,
         };
+        shared.moving.set_responding(false);
         shared.done.fire();
         if !sent {
             break;
@@ -71,6 +73,7 @@ async fn answer(shared: &Rc<Shared>, api: ApiId, work: Work) -> Option<Option<Ch
 async fn send(shared: &Rc<Shared>, api: ApiId, answer: Chain) -> bool {
     let env = shared.broker.shard.env();
     let Some(mut left) = shared.probe.rest_of(answer) else { return false };
+    shared.usage.count_response(left.len(), shared.heard_ns.get());
     if matches!(api, ApiId::Fetch | ApiId::ShareFetch) {
         left = shared.begin_records(left, env.monotonic_ns());
     }

@@ -45,6 +45,7 @@ pub(crate) use self::{
         disk_queues::DiskQueues,
         internal_topics::is_internal,
         login_turns::LoginTurns,
+        moved_peer::MovedPeer,
         response_budgets::{ReadSpeed, ResponseBudgets},
         semaphore::Permit,
     },

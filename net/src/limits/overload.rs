@@ -102,3 +102,15 @@ pub(crate) const UNAWAITED_REQUEST_MAX: Duration = Duration::from_secs(5);
 
 /// The most bulk topics that the metrics name.
 pub(crate) const BULK_TOPICS_NAMED_MAX: usize = 100;
+
+/// The heaviest partitions and clients that are named for each shard.
+pub(crate) const HEAVIEST_SHOWN: usize = 10;
+
+/// The most connections that a shard hands to others at a time.
+pub(crate) const MOVES_AT_ONCE: usize = 256;
+
+/// A connection with more unread bytes than this finishes its request before it moves.
+pub(crate) const MOVED_UNREAD_BYTES_MAX: usize = 2 << 20;
+
+/// A connection stays on its shard if its open requests take longer than this.
+pub(crate) const MOVE_DRAIN_MAX: Duration = Duration::from_secs(1);

@@ -1,7 +1,4 @@
 //! Adds up the shards' reports, and keeps the last minutes for the console's charts.
-//!
-//! A topic keeps its own series until it is deleted, and a count is added to a total only once, so
-//! no counter falls when topics come and go.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -13,11 +10,11 @@ use millrace_engine::{
     io::Space,
     meta::Image,
     metrics::{DiskMetrics, Distribution},
-    shard::{LogSample, MirrorSample, TierSample},
+    shard::{LogSample, MirrorSample, TierSample, load::PartitionLoad},
     types::{SetAsideUsage, TopicId},
 };
 
-use super::process;
+use super::{process, topic_series::TopicSeries};
 use crate::{
     limits::{CONSOLE_POINTS, QUANTILE_WINDOW, RATES_STALE_AFTER, SHARD_STUCK_AFTER},
     recorder::{Load, Report, ShardFeed, Traffic},
@@ -32,6 +29,7 @@ pub(super) struct ShardState {
     pub(super) logs: Vec<LogSample>,
     pub(super) mirrors: Vec<MirrorSample>,
     tiers: Vec<TierSample>,
+    pub(super) partitions: Vec<PartitionLoad>,
     /// The share of a core that its thread has used between the last two samples.
     pub(super) cpu_share: f64,
     heard: Instant,
@@ -78,15 +76,10 @@ pub(super) struct Point {
 }
 
 pub(super) struct Collector {
-    topics_max: usize,
     shards: Vec<ShardState>,
     spaces: Vec<Option<Space>>,
     set_aside: Vec<Option<SetAsideUsage>>,
-    /// The version of the image that `named` follows.
-    version: Option<u64>,
-    /// The totals of the topics that have their own series.
-    named: HashMap<TopicId, Traffic>,
-    other: Traffic,
+    topics: TopicSeries,
     all: Traffic,
     points: VecDeque<Point>,
     /// The time of the last sample, with the Produce and fsync durations until then.
@@ -100,13 +93,10 @@ pub(super) struct Collector {
 impl Collector {
     pub(super) fn new(topics_max: usize) -> Self {
         Self {
-            topics_max,
             shards: Vec::new(),
             spaces: Vec::new(),
             set_aside: Vec::new(),
-            version: None,
-            named: HashMap::new(),
-            other: Traffic::default(),
+            topics: TopicSeries::new(topics_max),
             all: Traffic::default(),
             points: VecDeque::new(),
             sampled: (Instant::now(), Distribution::default(), Distribution::default()),
@@ -128,25 +118,25 @@ impl Collector {
             sampled_cpu_seconds: None,
             mirrors: Vec::new(),
             tiers: Vec::new(),
+            partitions: Vec::new(),
         }));
         self.shards.sort_unstable_by_key(|shard| shard.feed.shard);
     }
 
     /// Takes the reports that have arrived.
     pub(super) fn receive(&mut self, image: Option<&Image>) {
-        image.into_iter().for_each(|image| self.name_topics(image));
+        image.into_iter().for_each(|image| self.topics.follow(image));
         for shard in &mut self.shards {
             shard.has_stopped = loop {
                 match shard.feed.reports.try_recv() {
                     Ok(Report::Tick(time, load, traffic)) => {
-                        for (topic, added) in &traffic {
-                            self.named.get_mut(topic).unwrap_or(&mut self.other).add(added);
-                            self.all.add(added);
-                        }
+                        self.topics.add(&traffic, time);
+                        traffic.iter().for_each(|(_, added)| self.all.add(added));
                         shard.recent = (traffic, shard.silence(time).as_secs_f64().max(1.0));
                         (shard.heard, shard.load) = (time, load);
                     }
-                    Ok(Report::Logs(logs, mirrors, tiers)) => {
+                    Ok(Report::Logs(logs, mirrors, tiers, partitions)) => {
+                        shard.partitions = partitions;
                         (shard.logs, shard.mirrors, shard.tiers) = (logs, mirrors, tiers);
                     }
                     Ok(Report::Clients(pushed)) => self
@@ -157,19 +147,6 @@ impl Collector {
                     Err(error) => break error == TryRecvError::Disconnected,
                 }
             };
-        }
-    }
-
-    fn name_topics(&mut self, image: &Image) {
-        if self.version.replace(image.version()) == Some(image.version()) {
-            return;
-        }
-        self.named.retain(|topic, _| image.topic_by_id(*topic).is_some());
-        for topic in image.topics() {
-            if self.named.len() >= self.topics_max {
-                break;
-            }
-            self.named.entry(topic.id).or_default();
         }
     }
 
@@ -248,12 +225,12 @@ impl Collector {
 
     /// The total of a topic, if it has its own series.
     pub(super) fn traffic_of(&self, topic: TopicId) -> Option<Traffic> {
-        self.named.get(&topic).copied()
+        self.topics.of(topic)
     }
 
     /// The total of the topics without their own series.
     pub(super) fn other_traffic(&self) -> Traffic {
-        self.other
+        self.topics.other()
     }
 
     /// The total of all topics, including deleted ones.

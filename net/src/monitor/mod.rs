@@ -22,6 +22,7 @@ mod metadata;
 mod own_client;
 mod page;
 mod process;
+mod topic_series;
 mod view;
 
 use std::{

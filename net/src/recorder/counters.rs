@@ -73,8 +73,8 @@ pub(crate) struct ShardCounters {
     durations: Vec<Histogram>,
     /// By API, then by error code.
     errors: Vec<Counter>,
-    /// Opened and closed connections, by listener.
-    connections: Vec<[Counter; 2]>,
+    /// The connections that have opened here, left and moved here, by listener.
+    connections: Vec<[Counter; 3]>,
     refusals: [Counter; Refusal::ALL.len()],
     /// Throttled requests and their throttle time in ms.
     throttles: [[Counter; 2]; Throttled::ALL.len()],
@@ -118,10 +118,19 @@ impl ShardCounters {
         &self.connections[listener][1]
     }
 
+    pub(super) fn moved_in(&self, listener: usize) -> &Counter {
+        &self.connections[listener][2]
+    }
+
+    /// The connections that other shards have handed to this one.
+    pub(crate) fn all_moved_in(&self) -> u64 {
+        (0..self.connections.len()).map(|listener| self.moved_in(listener).get()).sum()
+    }
+
     /// The open connections of a listener.
     pub(crate) fn connections(&self, listener: usize) -> u64 {
         let closed = self.closed(listener).get();
-        self.opened(listener).get().saturating_sub(closed)
+        (self.opened(listener).get() + self.moved_in(listener).get()).saturating_sub(closed)
     }
 
     /// The open connections of all listeners.

@@ -4,6 +4,7 @@
 //! of a fixed set are in `ShardCounters`, which the metrics thread reads directly. The others go
 //! to it in periodic reports. Without a metrics listener, nothing is counted and no task runs.
 
+mod board;
 mod counters;
 mod report;
 
@@ -25,6 +26,7 @@ use millrace_engine::{
 };
 
 pub(crate) use self::{
+    board::{LoadBoard, Seat},
     counters::{Bottleneck, Refusal, ShardCounters, Throttled},
     report::{Load, Report, ShardFeed, Traffic},
 };
@@ -60,10 +62,14 @@ impl Default for Recorder {
 
 impl Recorder {
     /// A recorder that counts, and the metrics thread's end of it. Starts the reports of `shard`.
-    pub(crate) fn start(shard: &Shard<RealEnv>, listeners: usize) -> (Rc<Self>, ShardFeed) {
+    pub(crate) fn start(
+        shard: &Shard<RealEnv>,
+        listeners: usize,
+        board: LoadBoard,
+    ) -> (Rc<Self>, ShardFeed) {
         let counters = Arc::new(ShardCounters::new(listeners));
         let recorder = Rc::new(Self { counters: Some(counters.clone()), ..Self::default() });
-        let feed = report::start(shard, recorder.clone(), counters);
+        let feed = report::start(shard, recorder.clone(), counters, board);
         (recorder, feed)
     }
 
@@ -148,7 +154,12 @@ impl Recorder {
         self.count(|it| it.opened(listener).add(1));
     }
 
-    /// Such a connection has ended.
+    /// The same for one that another shard has served so far.
+    pub(crate) fn moved_here(&self, listener: usize) {
+        self.count(|it| it.moved_in(listener).add(1));
+    }
+
+    /// Such a connection has ended or moved on.
     pub(crate) fn disconnected(&self, listener: usize) {
         self.count(|it| it.closed(listener).add(1));
     }

@@ -13,13 +13,16 @@ use std::{
 use millrace_engine::{
     io::{Clock, Space, Spawn, race, runtime::RealEnv},
     metrics::{DiskMetrics, LongTurns},
-    shard::{Activity, LogSample, MirrorSample, Shard, TierActivity, TierSample, limit_use},
+    shard::{
+        Activity, LogSample, MirrorSample, Shard, TierActivity, TierSample, limit_use,
+        load::{self, PartitionLoad},
+    },
     types::{LimitUse, SetAsideUsage, TopicId},
 };
 
-use super::{Recorder, ShardCounters};
+use super::{LoadBoard, Recorder, ShardCounters};
 use crate::limits::{LOGS_SAMPLED_PER_INTERVAL, REPORT_INTERVAL, REPORTS_QUEUED_MAX};
-use crate::telemetry::ClientSeries;
+use crate::{telemetry::ClientSeries, wire::load::ShardLoad};
 
 /// What clients have written to a topic and read from it.
 #[derive(Clone, Copy, Debug, Default)]
@@ -63,13 +66,14 @@ pub(crate) struct Load {
     pub(crate) cache: millrace_engine::shard::CacheStatistics,
     pub(crate) tiering: TierActivity,
     pub(crate) limits: Vec<LimitUse>,
+    pub(crate) connections: ShardLoad,
 }
 
 #[expect(clippy::large_enum_variant, reason = "only a few are queued, and most are ticks")]
 pub(crate) enum Report {
     /// The shard is alive at this time, and has had this traffic since its last such report.
     Tick(Instant, Load, Vec<(TopicId, Traffic)>),
-    Logs(Vec<LogSample>, Vec<MirrorSample>, Vec<TierSample>),
+    Logs(Vec<LogSample>, Vec<MirrorSample>, Vec<TierSample>, Vec<PartitionLoad>),
     Clients(ClientSeries),
     /// The file system of each log directory, if it responds. Only shard 0 sends this.
     Space(Vec<Option<Space>>),
@@ -93,13 +97,14 @@ pub(super) fn start(
     shard: &Shard<RealEnv>,
     recorder: Rc<Recorder>,
     counters: Arc<ShardCounters>,
+    board: LoadBoard,
 ) -> ShardFeed {
     let (sender, reports) = mpsc::sync_channel(REPORTS_QUEUED_MAX);
     if shard.id().0 == 0 {
         shard.env().spawn_background(report_space(shard.clone(), sender.clone()));
     }
     shard.env().spawn_background(report_logs(shard.clone(), sender.clone()));
-    shard.env().spawn(report_ticks(shard.clone(), recorder, sender));
+    shard.env().spawn(report_ticks(shard.clone(), recorder, board, sender));
     let thread = std::fs::read_link("/proc/thread-self").ok().map(|it| Path::new("/proc").join(it));
     let (disks, turns) = (shard.disk_metrics(), shard.env().long_turns());
     let io_backend = shard.env().io_backend();
@@ -112,7 +117,12 @@ async fn pause(shard: &Shard<RealEnv>, intervals: usize) -> bool {
     race(shard.stopped(), shard.env().sleep(pause)).await.is_none()
 }
 
-async fn report_ticks(shard: Shard<RealEnv>, recorder: Rc<Recorder>, sender: SyncSender<Report>) {
+async fn report_ticks(
+    shard: Shard<RealEnv>,
+    recorder: Rc<Recorder>,
+    board: LoadBoard,
+    sender: SyncSender<Report>,
+) {
     loop {
         let load = Load {
             activity: shard.activity(),
@@ -128,6 +138,7 @@ async fn report_ticks(shard: Shard<RealEnv>, recorder: Rc<Recorder>, sender: Syn
             cache: shard.cache_statistics(),
             tiering: shard.tier_activity(),
             limits: limit_use::of_shard(&shard),
+            connections: board.describe(shard.id()),
         };
         let traffic = recorder.traffic.borrow_mut().drain().collect();
         let sent = sender.try_send(Report::Tick(Instant::now(), load, traffic));
@@ -152,8 +163,9 @@ async fn report_logs(shard: Shard<RealEnv>, sender: SyncSender<Report>) {
         let logs = shard.sample_logs().await;
         let intervals = logs.len().div_ceil(LOGS_SAMPLED_PER_INTERVAL);
         let (mirrors, tiers) = (shard.sample_mirrors().await, shard.sample_tiers().await);
+        let loads = load::partitions(&shard, shard.id()).await;
         // The next report replaces a lost one.
-        drop(sender.try_send(Report::Logs(logs, mirrors, tiers)));
+        drop(sender.try_send(Report::Logs(logs, mirrors, tiers, loads)));
         if !pause(&shard, intervals).await {
             return;
         }

@@ -77,6 +77,17 @@ impl Login {
         Self { listener, stage: stage.into(), ..Self::default() }
     }
 
+    /// The same login for another shard, unless an exchange is in progress or has failed.
+    pub(crate) fn copy_if_complete(&self) -> Option<Self> {
+        (!self.needs_sasl()).then(|| Self {
+            listener: self.listener.clone(),
+            stage: self.stage.clone(),
+            user: self.user.clone(),
+            mechanism: self.mechanism.clone(),
+            exchange: RefCell::default(),
+        })
+    }
+
     pub(crate) fn listener(&self) -> &ListenerSecurity {
         &self.listener
     }

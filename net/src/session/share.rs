@@ -138,6 +138,10 @@ impl ShareSessions {
         Ok(session)
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.sessions.borrow().is_empty()
+    }
+
     pub(crate) fn is_full(&self) -> bool {
         self.sessions.borrow().len() >= SHARE_SESSIONS_PER_CONNECTION
     }

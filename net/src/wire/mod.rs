@@ -27,6 +27,7 @@ mod invalid;
 pub(crate) mod limit_use;
 mod list;
 pub(crate) mod list_version;
+pub(crate) mod load;
 pub(crate) mod log_faults;
 mod message;
 pub mod mirror;

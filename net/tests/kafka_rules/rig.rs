@@ -68,7 +68,8 @@ impl Rig {
     }
 
     fn run(&mut self) {
-        let set = self.settings.clone();
+        let mut set = self.settings.clone();
+        set.push("millrace.connections.placement=round-robin".to_owned());
         let config = BrokerConfig::load(&Sources { set, ..Sources::default() });
         let options = RuntimeOptions::for_tests(2);
         let running = broker::start(config.expect("valid settings"), options).expect("it starts");

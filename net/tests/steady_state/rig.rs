@@ -70,6 +70,7 @@ impl Rig {
             "millrace.journal.min.appends.per.second=1".to_owned(),
             // Reading the same batches again must reach the disk again.
             "millrace.cache.bytes=0".to_owned(),
+            "millrace.connections.placement=round-robin".to_owned(),
         ];
         let sources = Sources { set: set.to_vec(), ..Sources::default() };
         let config = BrokerConfig::load(&sources).expect("valid settings");

@@ -122,6 +122,23 @@ impl Stream {
         sys::receive_at_most(self.descriptor(), buffer, length, libc::MSG_DONTWAIT)
     }
 
+    /// Stops reading ahead. Completes when [`Stream::take_unread`] has all that has left the socket.
+    pub async fn stop_receiving(&self) {
+        self.stop_reading_ahead();
+        self.socket.until(|it| it.mode == Mode::Idle).await;
+    }
+
+    /// The connection for another shard. This stream must then be dropped, which leaves it open.
+    /// Panics unless it has stopped receiving and has no unread bytes.
+    ///
+    /// # Errors
+    /// The process has no free descriptor. This stream is then still usable.
+    pub fn duplicate(&self) -> io::Result<Accepted> {
+        let receive = self.socket.receive.borrow();
+        assert!(receive.mode == Mode::Idle && receive.pieces.is_empty(), "no byte stays behind");
+        Ok(Accepted { socket: self.socket.fd.try_clone()?, peer: self.peer(), local: self.local() })
+    }
+
     pub(super) fn descriptor(&self) -> BorrowedFd<'_> {
         self.socket.fd.as_fd()
     }

@@ -59,6 +59,8 @@ struct Shared {
     threads: Mutex<Vec<thread::JoinHandle<()>>>,
     /// Work queued or being done; more than there are threads calls for another one.
     pending: AtomicUsize,
+    /// The length of `threads`, so that they are locked only to add one.
+    count: AtomicUsize,
 }
 
 impl Blocking {
@@ -149,6 +151,9 @@ impl ThreadPool {
     fn start(&self, work: Work) {
         let pending = self.shared.pending.fetch_add(1, Ordering::Relaxed) + 1;
         self.sender.send(Some(work)).expect("this handle holds a receiver");
+        if self.shared.count.load(Ordering::Relaxed) >= pending.min(self.threads_max) {
+            return;
+        }
         let mut threads = self.shared.threads.lock().unwrap_or_else(PoisonError::into_inner);
         if pending > threads.len() && threads.len() < self.threads_max {
             let receiver = self.receiver.clone();
@@ -167,12 +172,14 @@ impl ThreadPool {
                 // With one thread at least, work only waits longer.
                 Err(error) => assert!(!threads.is_empty(), "no thread for blocking work: {error}"),
             }
+            self.shared.count.store(threads.len(), Ordering::Relaxed);
         }
     }
 
     fn finish(self) {
         let threads = &self.shared.threads;
         let threads = mem::take(&mut *threads.lock().unwrap_or_else(PoisonError::into_inner));
+        self.shared.count.store(0, Ordering::Relaxed);
         for _ in &threads {
             self.sender.send(None).expect("this handle holds a receiver");
         }

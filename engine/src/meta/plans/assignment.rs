@@ -1,6 +1,6 @@
 //! Chooses the replicas of new partitions, and checks those that a client has chosen.
 
-use super::{command::Refusal, plan::NewId, shard_balance::ShardLoads};
+use super::{command::Refusal, first_broker::first_number, plan::NewId, shard_balance::ShardLoads};
 use crate::{
     limits::{PLACEMENT_COUNTED_PARTITIONS_MAX, PLACEMENT_FEW_PARTITIONS, PLACEMENT_IDS_PER_SHARD},
     meta::{
@@ -50,7 +50,7 @@ impl State {
     ) -> Result<Vec<PartitionState>, Refusal> {
         let (image, mut loads) = (self.image(), self.idle_shards());
         if !image.is_replicated() || loads.most_shards() == 1 {
-            return go_round_brokers(image, count, factor);
+            return go_round_brokers(image, (id, count), count, factor);
         }
         let existing = image.topic_by_id(id).map_or(&[][..], |topic| &topic.partitions);
         loads.add(id, 0, existing);
@@ -58,7 +58,7 @@ impl State {
         let has_choice = !existing.is_empty() && count <= PLACEMENT_FEW_PARTITIONS;
         let later_starts =
             if has_choice { image.usable_broker_count().saturating_sub(1) } else { 0 };
-        let round = go_round_brokers(image, count + later_starts, factor)?;
+        let round = go_round_brokers(image, (id, count), count + later_starts, factor)?;
         let placements = round.windows(count.max(1)).map(|partitions| {
             let (mut loads, mut partitions) = (loads.clone(), partitions.to_vec());
             loads.add_evenly(id, existing.len(), &mut partitions);
@@ -105,11 +105,12 @@ impl State {
     }
 }
 
-/// `count` new partitions. Leaders go round the unfenced brokers, continuing from the cluster's
-/// last partition. The followers shift in each round, so that a dead leader's partitions spread
-/// over all others. As in Kafka, a fenced broker gets a replica only if there are too few others.
+/// `count` new partitions, of which `topic` gets the first `added`. Leaders go round the unfenced
+/// brokers. The followers shift in each round, so that a dead leader's partitions spread over all
+/// others. As in Kafka, a fenced broker gets a replica only if there are too few others.
 fn go_round_brokers(
     image: &Image,
+    (topic, added): (TopicId, usize),
     count: usize,
     factor: i16,
 ) -> Result<Vec<PartitionState>, Refusal> {
@@ -127,7 +128,7 @@ fn go_round_brokers(
         assert_eq!(replicas.len(), factor, "the replication factor was checked");
         assign(image, &replicas, factor)
     };
-    (image.partition_count()..).take(count).map(place_one).collect()
+    (first_number(image, &unfenced, topic, added, factor)..).take(count).map(place_one).collect()
 }
 
 /// The unfenced and the fenced brokers that may get new replicas.

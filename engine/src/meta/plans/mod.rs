@@ -6,6 +6,7 @@ pub(super) mod command;
 pub(crate) mod controller;
 pub(crate) mod election;
 mod features;
+mod first_broker;
 mod mirror;
 mod partitions;
 pub(super) mod plan;

@@ -1,6 +1,6 @@
-//! Passes accepted connections to the shard that serves them.
+//! Passes new and moved connections to the shard that serves them.
 
-use std::{cell::RefCell, collections::VecDeque};
+use std::{any::Any, cell::RefCell, collections::VecDeque};
 
 use crate::{
     io::Env,
@@ -17,6 +17,8 @@ use crate::{
 pub(in crate::shard) struct Connections {
     waiting: RefCell<VecDeque<Arrival>>,
     changed: Signal,
+    moved: RefCell<VecDeque<Parcel>>,
+    has_moved: Signal,
 }
 
 impl Connections {
@@ -53,5 +55,30 @@ impl<E: Env> Shard<E> {
             self.inner.connections.changed.rearm();
             self.inner.connections.changed.wait().await;
         }
+    }
+}
+
+/// A connection with its state, which only the network layer knows.
+pub type Parcel = Box<dyn Any + Send + Sync>;
+
+/// Hands a connection that `shard` has served to the shard `to`.
+pub fn move_connection<E: Env>(shard: &Shard<E>, to: ShardId, parcel: Parcel) {
+    shard.run_on(to, |shard| {
+        if !shard.is_stopping() {
+            shard.inner.connections.moved.borrow_mut().push_back(parcel);
+            shard.inner.connections.has_moved.fire();
+        }
+    });
+}
+
+/// The next connection that another shard has handed to `shard`.
+pub async fn next_moved_connection<E: Env>(shard: &Shard<E>) -> Parcel {
+    let Connections { moved, has_moved, .. } = &shard.inner.connections;
+    loop {
+        if let Some(parcel) = moved.borrow_mut().pop_front() {
+            return parcel;
+        }
+        has_moved.rearm();
+        has_moved.wait().await;
     }
 }

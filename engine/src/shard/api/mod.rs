@@ -9,6 +9,7 @@ pub(super) mod connections;
 mod credit;
 pub(super) mod fetch_watch;
 pub mod limit_use;
+pub mod load;
 mod mirror;
 mod produce;
 pub(super) mod produce_group;

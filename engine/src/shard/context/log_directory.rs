@@ -1,6 +1,6 @@
 //! One directory of `log.dirs`.
 
-use std::{cell::Cell, path::PathBuf, sync::Arc};
+use std::{path::PathBuf, sync::Arc};
 
 use crate::{
     io::{Env, buf::Pool, cache_budget::CacheBudget, health::DiskHealth, sticky::StickyDisk},
@@ -14,8 +14,6 @@ pub struct LogDirectory<E: Env> {
     pub(in crate::shard) disk: StickyDisk<E::Disk>,
     /// Its flush domain on this shard.
     pub(in crate::shard) volume: Volume<E>,
-    /// Partitions of this shard that are open in it.
-    pub(in crate::shard) partitions: Cell<usize>,
 }
 
 impl<E: Env> LogDirectory<E> {
@@ -25,7 +23,7 @@ impl<E: Env> LogDirectory<E> {
     pub fn new(env: &E, pool: &Pool, path: PathBuf, disk: E::Disk, health: DiskHealth) -> Self {
         let tail_budget_bytes = pool.budget_bytes() / limits::TAIL_BUDGET_SHARE;
         let volume = Volume::new(env.clone(), disk, health, tail_budget_bytes);
-        Self { path, disk: volume.disk().clone(), volume, partitions: Cell::new(0) }
+        Self { path, disk: volume.disk().clone(), volume }
     }
 
     /// Lets the shard keep journals here. [`crate::log::replay_journals`] must have run before.

@@ -1,6 +1,7 @@
 //! What every part of a shard needs: its clock, buffers, disks, metadata and postbox.
 
 pub(super) mod at_start;
+pub(super) mod disk_use;
 pub(super) mod log_directory;
 
 use std::{
@@ -10,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use self::{at_start::AtStart, log_directory::LogDirectory};
+use self::{at_start::AtStart, disk_use::DiskUse, log_directory::LogDirectory};
 use crate::{
     config::ExpiryFloor,
     io::{
@@ -36,6 +37,7 @@ pub(super) struct Context<E: Env> {
     stop: Signal,
     activity: Cell<Activity>,
     rates: NodeRates,
+    disk_use: DiskUse,
     expiry_floor: Cell<ExpiryFloor>,
 }
 
@@ -51,7 +53,7 @@ impl<E: Env> Context<E> {
     ) -> Self {
         assert!(!directories.is_empty(), "there is a disk");
         let (at_start, image) = (AtStart::new(absent, &image), RefCell::new(image));
-        let (stop, activity, rates, expiry_floor) = Default::default();
+        let (stop, activity, rates, disk_use, expiry_floor) = Default::default();
         Self {
             id,
             env,
@@ -63,14 +65,16 @@ impl<E: Env> Context<E> {
             stop,
             activity,
             rates,
+            disk_use,
             expiry_floor,
         }
     }
 
-    /// Makes the background transfers of this shard and its disks count against `rates`.
-    pub(super) fn sharing(self, rates: NodeRates) -> Self {
+    /// Makes the background transfers of this shard and its disks count against `rates`, and its
+    /// partitions in `disk_use`.
+    pub(super) fn sharing(self, rates: NodeRates, disk_use: DiskUse) -> Self {
         self.directories.iter().for_each(|it| it.volume.share_rates(rates.clone()));
-        Self { rates, ..self }
+        Self { rates, disk_use, ..self }
     }
 
     /// Waits for the turn of `bytes` within the node's limit on this kind of traffic. It takes a
@@ -158,11 +162,8 @@ impl<E: Env> Context<E> {
         self.activity.set(activity);
     }
 
-    /// Counts partitions that open or close in the log directory `at`.
-    pub(super) fn count_partition(&self, at: usize, difference: isize) {
-        let count = &self.directories[at].partitions;
-        let changed = count.get().checked_add_signed(difference);
-        count.set(changed.expect("each is counted once"));
+    pub(super) fn disk_use(&self) -> &DiskUse {
+        &self.disk_use
     }
 
     /// A partition's name for the operator, which is its directory's.
@@ -179,4 +180,10 @@ impl<E: Env> Context<E> {
         let topic = image.topic_by_id(partition.topic)?;
         Some(format!("{}-{}", topic.name, partition.partition.0))
     }
+}
+
+/// A shallow copy of `image` for one shard, so that requests write no reference count that the
+/// shards share.
+pub(super) fn own_copy(image: &Image) -> Arc<Image> {
+    Arc::new(image.clone())
 }

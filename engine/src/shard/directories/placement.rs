@@ -2,8 +2,8 @@
 //!
 //! A partition is found by its directory name and its `partition.metadata`. Invariants: a partition
 //! that may be in a missing or unreadable log directory is not recreated, and no partition is
-//! created over another's files. As in Kafka, a new partition goes to the log directory with the
-//! fewest partitions. Failed and full disks are avoided.
+//! created over another's files. A new partition goes to the log directory with the fewest
+//! partitions of its topic, and then of all. Failed and full disks are avoided.
 
 use std::io::ErrorKind;
 
@@ -237,19 +237,14 @@ impl<E: Env> Directories<E> {
 
     /// Chooses the log directory for a new partition. It avoids failed disks, then disks on which a
     /// log of this shard is out of space, then disks on which this partition has failed more often.
-    /// Among the rest it takes the one with the fewest partitions. Creating the directory is no
-    /// test for free space, because it succeeds on a disk that is too full for an append.
+    /// Creating the directory is no test for free space, because it succeeds on a disk that is too
+    /// full for an append.
     fn emptiest_directory(&self, partition: TopicPartition) -> usize {
-        let unopened = &self.unopened;
-        let open = self.context.directories().iter().map(|directory| directory.partitions.get());
-        let mut counts: Vec<_> = open.collect();
-        unopened.count_by_directory(&mut counts);
         let locations = self.context.directories().iter().enumerate();
         let healthy = locations.filter(|(_, directory)| !directory.has_failed());
-        let best = healthy.min_by_key(|(at, directory)| {
-            let tries = unopened.tries_in(*at, partition);
-            (directory.volume.is_out_of_space(), tries, counts[*at])
+        let candidates = healthy.map(|(at, directory)| {
+            (at, (directory.volume.is_out_of_space(), self.unopened.tries_in(at, partition)))
         });
-        best.map_or(0, |(at, _)| at)
+        self.context.disk_use().choose(partition, candidates)
     }
 }

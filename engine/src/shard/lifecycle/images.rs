@@ -96,6 +96,7 @@ impl<E: Env> Shard<E> {
 
     /// Takes a new image. The roles of the open replicas follow it at once.
     pub fn receive_image(&self, image: Arc<Image>) {
+        let image = crate::shard::context::own_copy(&image);
         self.follow_image(&image);
         self.queue_image(image);
     }
@@ -226,6 +227,7 @@ impl<E: Env> Shard<E> {
     /// node has seen the request, and else kept.
     async fn give_up(&self, topic: &Topic, partition: TopicPartition) {
         self.inner.partitions.halt_if_closed().await;
+        self.inner.context.disk_use().remove(partition);
         let (leftovers, leftover) = (&self.inner.leftovers, Leftover::new(topic, partition));
         let (image, replicator) = (self.image(), self.inner.replicator.get());
         let is_requested = !image.is_replicated()

@@ -52,7 +52,7 @@ use crate::{
     log::{AppendError, Appended, Log, LogOffsets},
     planted::{AnyBug, is_planted},
     shard::{context::Context, failure::Failure, values::produce::Produced},
-    types::{LeaderEpoch, Offset, TopicPartition},
+    types::{LeaderEpoch, Offset, RecentWork, TopicPartition, Work},
 };
 
 /// Appended batches, each with its end, in the order of their ends.
@@ -100,6 +100,7 @@ pub(in crate::shard) struct Partition<E: Env> {
     notified: Cell<Offset>,
     /// The last stable offset and the log start of which they know.
     notified_bounds: Cell<(Offset, Offset)>,
+    work: RecentWork,
     table: Rc<Table<E>>,
     events: Box<dyn Events<E>>,
     has_follower_fetching: bool,
@@ -119,7 +120,7 @@ impl<E: Env> Partition<E> {
             matches!(role, Role::Alone | Role::Idle),
             "a replica gets its role once it is open"
         );
-        table.context().count_partition(directory, 1);
+        table.context().disk_use().insert(id, directory);
         let partition = Rc::new(Self {
             id,
             log: RefCell::new(Rc::new(log)),
@@ -141,6 +142,7 @@ impl<E: Env> Partition<E> {
             listeners: Listeners::default(),
             notified: Cell::default(),
             notified_bounds: Cell::default(),
+            work: RecentWork::default(),
             table,
             has_follower_fetching: events.has_follower_fetching(),
             events,
@@ -151,6 +153,18 @@ impl<E: Env> Partition<E> {
 
     fn context(&self) -> &Context<E> {
         self.table.context()
+    }
+
+    /// Counts a batch or a read with these bytes.
+    pub(in crate::shard) fn count_work(&self, bytes_in: usize, bytes_out: usize) {
+        if bytes_in + bytes_out > 0 {
+            self.table.count_work(&self.work, Work::new(1, bytes_in as u64, bytes_out as u64));
+        }
+    }
+
+    /// Its recent work per second.
+    pub(in crate::shard) fn rate(&self) -> Work {
+        self.work.rate(self.table.work_ns())
     }
 
     /// Reports that a read has found corruption in the log.
@@ -210,8 +224,8 @@ impl<E: Env> Partition<E> {
         }
         let before = self.log.replace(Rc::new(log));
         before.set_on_advance(Box::new(|_| {}));
-        self.context().count_partition(self.directory.replace(directory), -1);
-        self.context().count_partition(directory, 1);
+        self.directory.set(directory);
+        self.context().disk_use().insert(self.id, directory);
         self.follow_log();
         self.spread_start();
         self.update_leader(|_, _| ());
@@ -273,6 +287,7 @@ impl<E: Env> Partition<E> {
     }
 
     fn enqueue(&self, wanted: Wanted) {
+        self.count_work(wanted.batch.header.size_bytes(), 0);
         // A batch that overtook a stalled one would break the producer's order.
         let is_next = self.stalled.borrow().is_empty();
         let left = if is_next { self.append(wanted) } else { Some(wanted) };
@@ -517,11 +532,5 @@ impl<E: Env> Replica<E> for Partition<E> {
     fn wake_readers(&self) {
         self.notify_watchers();
         self.listeners.log_moved();
-    }
-}
-
-impl<E: Env> Drop for Partition<E> {
-    fn drop(&mut self) {
-        self.context().count_partition(self.directory.get(), -1);
     }
 }

@@ -79,6 +79,7 @@ impl<E: Env> Partition<E> {
             RemoteRead::Ready(..) if mode == ReadMode::Count => fetched.readable_bytes = usize::MAX,
             RemoteRead::Ready(batches, _) if batches.is_empty() => fetched.withhold(),
             RemoteRead::Ready(batches, aborted) => {
+                self.count_work(0, batches.len());
                 fetched.set_records(
                     batches,
                     &if read.read_committed { aborted } else { AbortedIndex::default() },
@@ -110,6 +111,7 @@ impl<E: Env> Partition<E> {
                 Some(Read::Empty | Read::OutOfRange) | None => break None,
             }
         };
+        self.count_work(0, batches.len());
         fetched.set_records(batches, aborted);
         cold
     }

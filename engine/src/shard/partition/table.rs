@@ -26,7 +26,7 @@ use crate::{
         REFUSED_BATCHES_PER_SHARD_MAX,
     },
     shard::context::Context,
-    types::{IdMap, LeaderEpoch, ProducerId, TopicPartition},
+    types::{IdMap, LeaderEpoch, ProducerId, RecentWork, TopicPartition, Work},
 };
 
 /// The partition table. It is also each partition's handle to its shard.
@@ -44,6 +44,9 @@ pub(in crate::shard) struct Table<E: Env> {
     deleted_topics: DeletedTopics,
     refused: RefusedBatches,
     remote: Rc<RemoteShared<E>>,
+    /// The work of all partitions, and the time at which it is counted.
+    work: RecentWork,
+    work_ns: Cell<u64>,
 }
 
 impl<E: Env> Table<E> {
@@ -66,12 +69,30 @@ impl<E: Env> Table<E> {
                 deleted_topics,
                 refused: RefusedBatches::default(),
                 remote,
+                work: RecentWork::default(),
+                work_ns: Cell::new(0),
             }
         })
     }
 
     pub(super) fn context(&self) -> &Rc<Context<E>> {
         &self.context
+    }
+
+    pub(super) fn work_ns(&self) -> u64 {
+        self.work_ns.get()
+    }
+
+    /// Adds `work` to that of one `partition`, and of all.
+    pub(super) fn count_work(&self, partition: &RecentWork, work: Work) {
+        partition.add(self.work_ns(), work);
+        self.work.add(self.work_ns(), work);
+    }
+
+    /// Sets the time, which spares each batch a reading of the clock. Returns the work per second.
+    pub(in crate::shard) fn tick_work(&self, now_ns: u64) -> Work {
+        self.work_ns.set(now_ns);
+        self.work.rate(now_ns)
     }
 
     pub(in crate::shard) fn active(&self) -> &ActiveReplicas {

@@ -21,8 +21,8 @@ pub(in crate::shard) struct Unopened {
     offline: OfflinePartitions,
     /// Those to be tried again; what was forgotten meanwhile is passed over.
     retry_queue: RefCell<VecDeque<TopicPartition>>,
-    /// In which log directories they were begun.
-    tries: RefCell<HashMap<TopicPartition, Tries>>,
+    /// The attempts to create them, by log directory.
+    tries: RefCell<HashMap<TopicPartition, BTreeMap<usize, u32>>>,
     /// A round is due or queued.
     waiting: Cell<bool>,
     pause_ms: Cell<u64>,
@@ -34,14 +34,6 @@ struct Reason {
     failure: Failure,
     /// It is not tried again in this process.
     is_final: bool,
-}
-
-/// The attempts to create a partition that is not open, by log directory.
-#[derive(Default)]
-struct Tries {
-    by_directory: BTreeMap<usize, u32>,
-    /// The log directory of the last one.
-    last: usize,
 }
 
 impl Unopened {
@@ -88,23 +80,14 @@ impl Unopened {
     /// Counts an attempt to create the partition in the log directory `at`.
     pub(in crate::shard) fn note_try(&self, at: usize, partition: TopicPartition) {
         let mut tries = self.tries.borrow_mut();
-        let tries = tries.entry(partition).or_default();
-        let count = tries.by_directory.entry(at).or_default();
+        let count = tries.entry(partition).or_default().entry(at).or_default();
         *count = count.saturating_add(1);
-        tries.last = at;
     }
 
     /// The number of those attempts since the partition was last open.
     pub(in crate::shard) fn tries_in(&self, at: usize, partition: TopicPartition) -> u32 {
         let tries = self.tries.borrow();
-        tries.get(&partition).and_then(|tries| tries.by_directory.get(&at)).copied().unwrap_or(0)
-    }
-
-    /// Adds each partition to the count of the log directory of its last attempt.
-    pub(in crate::shard) fn count_by_directory(&self, counts: &mut [usize]) {
-        for tries in self.tries.borrow().values() {
-            counts[tries.last] += 1;
-        }
+        tries.get(&partition).and_then(|tries| tries.get(&at)).copied().unwrap_or(0)
     }
 
     /// Returns whether it was noted before.

@@ -219,6 +219,7 @@ impl<E: Env> Subscription<E> {
                 );
             }
             ToFollower::Records { high_watermark, log_start, .. } => {
+                partition.count_work(batches.len(), 0);
                 self.unappended.borrow_mut().push_back(batches);
                 partition.mark_active();
                 self.goal.observe(Offset(high_watermark), shard.env().monotonic_ns());

@@ -32,7 +32,8 @@ struct Tick {
 pub(super) async fn run<E: Env>(shard: &Shard<E>, elapsed_ms: u64) {
     let (replicator, applied) = (shard.replicator(), shard.applied_version());
     replicator.removed.borrow_mut().retain(|_, version| *version > applied);
-    let config = replicator.image().config().clone();
+    let image = replicator.image();
+    let config = image.config();
     let limits = LagLimits {
         blocking_ms: config.cluster.blocking_max_ms.max(replicator.vitals.grace_ms()),
         any_ms: config.cluster.lag_max_ms,

@@ -12,7 +12,7 @@ use crate::{
     shard::{
         Inner, Shard, ShardSetup,
         api::connections::Connections,
-        context::Context,
+        context::{Context, own_copy},
         delivery::Deliveries,
         directories::{Directories, leftovers::Leftovers, set_aside::releaser::Releaser},
         groups,
@@ -148,8 +148,8 @@ impl<E: Env> Shard<E> {
         }
         let groups = groups::Coordinators::new(setup.groups, limits);
         let postbox = Postbox::new(id, count, env.clone(), outlet);
-        let context = Context::new(id, env, pool, postbox, directories, absent, image);
-        let context = Rc::new(context.sharing(setup.rates));
+        let context = Context::new(id, env, pool, postbox, directories, absent, own_copy(&image));
+        let context = Rc::new(context.sharing(setup.rates, setup.disk_use));
         let partitions = Table::new(context.clone());
         let unopened = Rc::new(Unopened::new(setup.offline));
         let deliveries = Deliveries::new(context.clone(), partitions.clone(), unopened.clone());

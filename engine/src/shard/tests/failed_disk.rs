@@ -45,6 +45,7 @@ fn start_on(
         groups: group::Settings::default(),
         quotas: crate::quota::Settings::default(),
         rates: crate::io::rates::NodeRates::default(),
+        disk_use: Default::default(),
         memory_bytes: 0,
     };
     sim.block_on(Shard::start_with(setup, mesh, None))

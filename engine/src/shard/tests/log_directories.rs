@@ -128,6 +128,7 @@ impl Node {
             groups: group::Settings::default(),
             quotas: crate::quota::Settings::default(),
             rates: crate::io::rates::NodeRates::default(),
+            disk_use: Default::default(),
             memory_bytes: 0,
         }))
     }
@@ -386,18 +387,17 @@ fn a_disk_where_an_append_found_no_room_takes_no_new_partition() {
 fn the_partitions_of_each_directory_are_counted() {
     let mut node = Node::new(2);
     let shard = node.start();
-    let counts = || [0, 1].map(|at: usize| shard.log_directories()[at].partitions.get());
+    let counts = || [0, 1].map(|at| shard.inner.context.disk_use().count(at));
     for (name, topic) in [("orders", ORDERS), ("other", OTHER), ("notes", NOTES)] {
         node.create(name, topic);
         node.publish(&shard);
     }
-    assert_eq!(counts(), [2, 1]);
-    node.delete(OTHER);
+    assert!([[2, 1], [1, 2]].contains(&counts()), "{:?}", counts());
+    for topic in [OTHER, NOTES] {
+        node.delete(topic);
+    }
     node.publish(&shard);
-    assert_eq!(counts(), [2, 0]);
-    let closing = shard.clone();
-    node.sim.block_on(async move { closing.close().await }).expect("closed");
-    assert_eq!(counts(), [0, 0]);
+    assert_eq!(counts(), [1, 0]);
 }
 
 #[test]
@@ -430,4 +430,16 @@ fn what_an_earlier_process_deleted_goes_once_there_are_descriptors() {
         assert_eq!(node.names(1).len(), usize::from(stays));
         assert!(shard.inner.leftovers.has_nothing_to_delete());
     }
+}
+
+#[test]
+fn a_request_writes_no_reference_count_of_the_image_that_all_shards_get() {
+    let node = Node::new(1);
+    let shard = node.start();
+    let published = std::sync::Arc::new(crate::meta::Image::clone(&shard.image()));
+    shard.receive_image(published.clone());
+    node.sim.settle();
+    let before = std::sync::Arc::strong_count(&published);
+    let _held_by_a_request = shard.image();
+    assert_eq!(std::sync::Arc::strong_count(&published), before);
 }

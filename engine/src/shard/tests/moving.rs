@@ -122,10 +122,7 @@ fn a_partition_moves_there_and_back_while_it_is_written_to() {
         assert_eq!(place(&shard, ORDERS), usize::try_from(to).ok());
         assert_eq!(read_through(&node, &shard), 0..end);
         assert_tidy(&node, &shard, &to);
-        assert_eq!(
-            shard.log_directories().iter().map(|one| one.partitions.get()).sum::<usize>(),
-            1
-        );
+        assert_eq!((0..2).map(|at| shard.inner.context.disk_use().count(at)).sum::<usize>(), 1);
     }
     drop(shard);
     let node = node.ended(|sim| sim.kill(8));

@@ -109,6 +109,7 @@ fn shard_in(sim: &Sim) -> Shard<FakeEnv> {
         groups: group::Settings::default(),
         quotas: crate::quota::Settings::default(),
         rates: crate::io::rates::NodeRates::default(),
+        disk_use: Default::default(),
         memory_bytes: 0,
     };
     let shard = Shard::without_partitions(setup, Outlet::Mesh(lone_mesh()));

@@ -17,6 +17,7 @@ mod group_progress;
 mod group_survey;
 mod groups;
 mod leaderless;
+mod load;
 mod log_dirs;
 mod membership;
 mod mirror;
@@ -45,6 +46,7 @@ use crate::wire::typed::describe_cluster::{
 };
 
 pub use crate::security::scram::ScramMechanism;
+pub use crate::wire::load::{ClientLoad, ReplicaLoad, ShardLoad};
 pub use batches::EncodedBatch;
 pub(crate) use browse::Fetch;
 pub use configs::{AlterOp, ConfigEntry, ConfigSource, ConfigSynonym, Resource, TopicConfigs};

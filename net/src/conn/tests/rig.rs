@@ -126,6 +126,8 @@ async fn broker(context: ShardContext<ShardMessage>, start: Start) -> Broker {
         producer_ids: ProducerIds::default(),
         dead_letter_topics: RefCell::default(),
         recorder: Rc::default(),
+        loads: crate::recorder::LoadBoard::new(1, false),
+        topics: Default::default(),
         nodes: Arc::new(Nodes::new(NodeId(1), vec![vec![listener]]).expect("it is one")),
     }
 }
@@ -148,7 +150,7 @@ pub fn idle(connections: &Rc<Connections>, count: usize) -> (TcpStream, Vec<Rc<S
     let (client, socket) = connected();
     let one = |_| {
         let socket = socket.try_clone().expect("descriptors are left");
-        Shared::new(connections, arrival(socket))
+        Shared::new(connections, arrival(socket), None)
     };
     (client, (0..count).map(one).collect())
 }

@@ -24,7 +24,7 @@ use crate::{
         DescribeLogDirsResult, DescribeLogDirsTopic,
     },
     wire::{
-        clocks, limit_use, log_faults, queues, set_aside, slow_disks, tier_status,
+        clocks, limit_use, load, log_faults, queues, set_aside, slow_disks, tier_status,
         typed::TaggedFields,
     },
 };
@@ -40,6 +40,9 @@ pub(in crate::handler) async fn describe_log_dirs(
 ) -> DescribeLogDirsResponse {
     if log_faults::is_asked(&request.unknown_tagged_fields) {
         return describe_faults(broker).await;
+    }
+    if load::is_asked(&request.unknown_tagged_fields) {
+        return describe_load(broker).await;
     }
     let wanted: Wanted<'_> = request.topics.as_ref().map(|topics| {
         let named = topics.iter().flat_map(|topic| {
@@ -124,6 +127,32 @@ async fn describe_faults(broker: &Broker) -> DescribeLogDirsResponse {
     });
     let result = filled!(DescribeLogDirsResult { topics: topics.collect() });
     filled!(DescribeLogDirsResponse { results: vec![result] })
+}
+
+/// The shards of this node, each in one result without a directory.
+async fn describe_load(broker: &Broker) -> DescribeLogDirsResponse {
+    let (shard, mut results) = (&broker.shard, Vec::new());
+    let mut steps = Steps::new(shard.env());
+    for id in broker.nodes.shards_at(broker.nodes.index_of(shard.id()), shard.count()) {
+        let (replicas, image) = (shard::load::partitions(shard, id).await, broker.image());
+        let mut topics = BTreeMap::<&str, Vec<DescribeLogDirsPartition>>::new();
+        for replica in replicas {
+            steps.count(1).await;
+            let Some(topic) = image.topic_by_id(replica.partition.topic) else { continue };
+            topics.entry(&topic.name).or_default().push(filled!(DescribeLogDirsPartition {
+                partition_index: replica.partition.partition.0,
+                unknown_tagged_fields: load::encode_replica(replica.directory, replica.rate),
+            }));
+        }
+        let topics = topics.into_iter().map(|(name, partitions)| {
+            filled!(DescribeLogDirsTopic { name: name.into(), partitions: partitions })
+        });
+        results.push(filled!(DescribeLogDirsResult {
+            topics: topics.collect(),
+            unknown_tagged_fields: load::encode_shard(&broker.loads.describe(id)),
+        }));
+    }
+    filled!(DescribeLogDirsResponse { results: results })
 }
 
 /// What clients know a directory by: its absolute path, as the protocol has it.

@@ -20,6 +20,7 @@ use millrace_engine::{
 use super::{
     decode_budget::DecodedRequests,
     disk_queues::DiskQueues,
+    local_topics::LocalTopics,
     login_turns::LoginTurns,
     nodes::Nodes,
     producer_ids::ProducerIds,
@@ -32,7 +33,7 @@ use super::{
     wide_responses::WideResponses,
 };
 use crate::{
-    recorder::{Recorder, Refusal},
+    recorder::{LoadBoard, Recorder, Refusal},
     security::{ListenerSecurity, Login, audit},
     session::{
         Sessions,
@@ -81,6 +82,10 @@ pub struct Broker {
     pub nodes: Arc<Nodes>,
     /// Counts requests, traffic and connections.
     pub recorder: Rc<Recorder>,
+    /// The loads of all shards.
+    pub(crate) loads: LoadBoard,
+    /// The topics that Produce requests hold.
+    pub(crate) topics: LocalTopics,
     /// The dead-letter topics that this shard has lately tried to create.
     pub(crate) dead_letter_topics: RefCell<BTreeSet<String>>,
     /// Memory for fetch responses that are being read or sent.

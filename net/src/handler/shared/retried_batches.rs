@@ -16,7 +16,7 @@ const BATCHES_BEHIND: u8 = 4;
 
 /// The partitions whose last batch on one connection is to be retried, each with that batch's error
 /// and the number of later batches that may still get it.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::handler) struct RetriedBatches(RefCell<BTreeMap<TopicPartition, (ErrorCode, u8)>>);
 
 impl RetriedBatches {

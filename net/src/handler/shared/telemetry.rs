@@ -4,7 +4,7 @@ use std::cell::{Cell, OnceCell};
 
 use crate::{limits::CLIENT_LABEL_CHARS, wire::ErrorCode};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ConnectionTelemetry {
     port: u16,
     /// The name and version from its first ApiVersions request that had them.

@@ -15,7 +15,7 @@ use millrace_engine::{batch::Header, limits::REFUSED_BATCH_MEMORY_MS};
 use crate::limits::RETRIED_PARTITIONS_MAX;
 
 /// The earliest such batch of each partition and producer, with the time of its refusal.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::handler) struct UnroutedBatches(RefCell<BTreeMap<u64, (Header, u64)>>);
 
 /// A client chooses the length of a name, so only a hash is kept.

@@ -23,6 +23,7 @@ const FILES: &[(&str, &str)] = files![
     "reader.js",
     "record-table.js",
     "records.js",
+    "shards.js",
     "units.js",
 ];
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `files`, `web/` | the page |
 //! | `access`, `viewer`, `refusal` | who may see what, and what the others are told |
-//! | `overview`, `tables`, `metadata` | answers from this node's own state |
+//! | `overview`, `shards`, `tables`, `metadata` | answers from this node's own state |
 //! | `workers` | the threads that ask the cluster |
 //! | `records`, `group`, `transactions`, `traffic` | answers that need those threads |
 //!
@@ -17,6 +17,7 @@ mod metadata;
 mod overview;
 mod records;
 mod refusal;
+mod shards;
 mod tables;
 mod traffic;
 mod transactions;
@@ -44,6 +45,7 @@ use crate::{
 const ACLS: &str = "/console/acls";
 const GROUP: &str = "/console/group";
 const SETTINGS: &str = "/console/settings";
+const SHARDS: &str = "/console/shards";
 const SUBSCRIPTIONS: &str = "/console/subscriptions";
 const TRANSACTIONS: &str = "/console/transactions";
 const OFFSETS: &str = "/console/offsets";
@@ -83,7 +85,7 @@ impl Console {
     /// Whether `path` reveals more than names, states and figures.
     pub(super) fn is_private(&self, path: &str) -> bool {
         match path {
-            ACLS | GROUP | SETTINGS | SUBSCRIPTIONS | TRANSACTIONS => self.is_on(),
+            ACLS | GROUP | SETTINGS | SHARDS | SUBSCRIPTIONS | TRANSACTIONS => self.is_on(),
             OFFSETS | RECORDS | DOWNLOAD => self.is_on() && self.shows_records,
             _ => false,
         }
@@ -148,13 +150,18 @@ impl Console {
             "/console/topics" => tables::topics(view, user, sample, &name, page),
             "/console/partitions" => tables::partitions(view, user, sample, &name, page)?,
             "/console/groups" => tables::groups(view, user, &name, page),
-            _ => return self.route_details(request, viewer),
+            _ => return self.route_details(request, view, viewer),
         };
         Ok(as_response(Ok(json)).into())
     }
 
     /// These requests reveal more or cause work, so another site must not be able to send them.
-    fn route_details(&self, request: &Request<'_>, viewer: Option<Viewer>) -> Result<Reply> {
+    fn route_details(
+        &self,
+        request: &Request<'_>,
+        view: &View<'_>,
+        viewer: Option<Viewer>,
+    ) -> Result<Reply> {
         // A browser sends no login to a name that DNS rebinding has pointed here.
         let may_be_rebound = |it: &Viewer| !it.has_logged_in() && !is_local_name(request.host());
         if self.is_private(request.path()) && viewer.as_ref().is_some_and(may_be_rebound) {
@@ -169,6 +176,7 @@ impl Console {
         let (name, page) = name_and_page(request);
         let json = match request.path() {
             SETTINGS => metadata::settings(&admitted()?, &name),
+            SHARDS => admitted()?.require_cluster().map(|_| shards::of(view)),
             SUBSCRIPTIONS => metadata::subscriptions(&admitted()?, page),
             ACLS => metadata::acls(&admitted()?, &name, page),
             "/console/reassignments" => {

@@ -5,6 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use millrace_engine::{
     acl::{Operation, ResourceType},
     meta::{PartitionState, Topic},
+    metrics::DiskMetrics,
     types::{NodeId, PartitionIndex, TopicPartition, lean::LeanSort},
 };
 use serde_json::{Value, json};
@@ -110,7 +111,16 @@ pub(super) fn partitions(
     let sample = sample.filter(|_| may_describe);
     let mut rows: Vec<(i32, &PartitionState, PartitionCounts)> = Vec::new();
     let (mut logs, mut remote_sizes) = (BTreeMap::new(), BTreeMap::new());
+    let mut places = BTreeMap::new();
     if let Some(topic) = topic {
+        for shard in
+            view.collector.shards().iter().filter(|_| viewer.is_some_and(Viewer::sees_cluster))
+        {
+            for it in shard.partitions.iter().filter(|it| it.partition.topic == topic.id) {
+                let directory = shard.feed.disks.get(it.directory).map(DiskMetrics::directory);
+                places.insert(it.partition.partition.0, (shard.feed.shard, directory));
+            }
+        }
         let states = (0..).zip(&topic.partitions);
         rows.extend(states.map(|(index, it)| (index, it, PartitionCounts::of(topic, it))));
         let own = view.collector.logs().filter(|log| log.partition.topic == topic.id);
@@ -137,6 +147,8 @@ pub(super) fn partitions(
             "underMinIsr": counts.under_min_isr,
             "underReplicated": counts.under_replicated,
             "reassigning": counts.reassigning,
+            "shard": places.get(index).map(|it| it.0),
+            "directory": places.get(index).and_then(|it| it.1),
             "endOffset": end.or_else(|| sampled?.end()),
             "sizeBytes": size_bytes.or_else(|| sampled?.size_on(state.leader)),
             "remote": topic.is_some_and(|topic| view.is_tiered(topic)).then(|| {

@@ -130,6 +130,9 @@ pub(super) fn shards(page: &mut Page, collector: &Collector) {
     page.each("millrace_shard_watching_consumers", help, series);
     let series = by_shard(collector, |shard| shard.feed.counters.all_connections());
     page.each("millrace_shard_connections", "Client connections of the shard.", series);
+    let series = by_shard(collector, |shard| shard.feed.counters.all_moved_in());
+    let help = "Client connections that other shards have handed to the shard.";
+    page.each("millrace_shard_connections_moved_total", help, series);
     let series = by_shard(collector, |shard| shard.logs.len());
     page.each("millrace_shard_replicas", "Open logs of the shard.", series);
     let series = by_shard(collector, |shard| shard.load.buffer_bytes);

@@ -30,6 +30,12 @@ impl Transport {
         Self { session: session.into(), pool, has_unsent: Cell::new(false) }
     }
 
+    /// The session, for another shard.
+    pub(crate) fn into_session(self) -> Session {
+        assert!(!self.has_unsent.get(), "a session moves between two responses");
+        self.session.into_inner()
+    }
+
     /// The contents of the records that `ciphertext` completes.
     pub(crate) fn decrypt(&self, ciphertext: &[u8]) -> Result<Chain> {
         let mut plain = ChainBuilder::new(&self.pool, TLS_BUFFER_BYTES);

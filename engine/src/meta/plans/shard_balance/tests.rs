@@ -215,3 +215,35 @@ fn a_new_topic_takes_the_shard_that_a_deleted_one_has_left() {
     }
     assert!(hosts.excess_of_leaders("") <= 1, "{:?}", hosts.counts("", 1));
 }
+
+#[test]
+fn no_pattern_of_creating_growing_and_deleting_skews_the_brokers_or_their_shards() {
+    let mut random = Random::new(7);
+    for (nodes, period) in (1..=12).flat_map(|nodes| [1, 3, nodes].map(|it| (nodes, it))) {
+        let shards = random.pick(&[1, 2, 3, 16, 128]);
+        let mut hosts = Hosts::cluster(vec![shards; nodes], 1, random.bits());
+        let (size, added) = (random.pick(&[1, 1, 2]), random.below(2));
+        let (factor, deleted) = (1 + random.below(nodes.min(3)), random.below(period));
+        for round in 0..12 * nodes {
+            hosts.create(&format!("busy-{round}"), size, factor);
+            (1..period).for_each(|step| hosts.create(&format!("{step}-{round}"), size, factor));
+            if added > 0 {
+                hosts.grow(&format!("busy-{round}"), size + added);
+            }
+            for step in 1..=deleted {
+                hosts.execute(&MetaCommand::DeleteTopic(TopicRef::Name(format!("{step}-{round}"))));
+            }
+        }
+        let of_brokers = |prefix, replicas| -> Vec<usize> {
+            hosts.counts(prefix, replicas).iter().map(|it| it.iter().sum()).collect()
+        };
+        let [leaders, replicas, busy] =
+            [of_brokers("", 1), of_brokers("", 3), of_brokers("busy", 1)];
+        let mean = |counts: &[usize]| counts.iter().sum::<usize>().div_ceil(nodes);
+        let case = format!("{period} x {size}, {shards} shards: {leaders:?} {replicas:?} {busy:?}");
+        assert!(most(&leaders) <= mean(&leaders) + 2, "{case}");
+        assert!(most(&replicas) <= mean(&replicas) * 9 / 8 + 2, "{case}");
+        assert!(most(&busy) <= 2 * mean(&busy), "{case}");
+        assert!(hosts.excess_of_leaders("") <= 2, "{case}");
+    }
+}

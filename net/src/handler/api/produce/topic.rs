@@ -1,20 +1,19 @@
 //! Looks up a topic of a Produce request, and decides whether the client may write to it.
 
-use std::sync::Arc;
+use std::rc::Rc;
 
-use millrace_engine::{
-    meta::Topic,
-    types::{MirrorState, PartitionIndex, TopicId, TopicPartition},
-};
+use millrace_engine::types::{MirrorState, PartitionIndex, TopicId, TopicPartition};
 
 use crate::{
-    handler::shared::{Broker, Guard, Operation::Write, Peer, ResourceType},
+    handler::shared::{
+        Broker, Guard, Operation::Write, Peer, ResourceType, local_topics::LocalTopic,
+    },
     wire::{ApiId, ErrorCode, Topic as WireTopic, produce::PartitionProduceResponse},
 };
 
 /// The topic as the request named it, independent of the request's frame.
 pub(super) enum StartedName {
-    Known(Arc<Topic>),
+    Known(Rc<LocalTopic>),
     Unknown(String, TopicId),
 }
 
@@ -55,7 +54,7 @@ pub(super) fn find_topic(
     });
     let denial = denial.flatten();
     let name = match known.filter(|_| denial.is_none()) {
-        Some(known) => StartedName::Known(known.clone()),
+        Some(known) => StartedName::Known(broker.topics.hold(&image, known)),
         None => StartedName::Unknown(topic.name.to_string(), topic.topic_id),
     };
     StartedTopic { name, partitions: topic.partitions, denial }

@@ -9,10 +9,11 @@ import { drawGroups, drawPartitions, drawTopics } from "./lists.js";
 import { drawOverview } from "./overview.js";
 import { pageOf, turnTo } from "./parts.js";
 import { closeRecords, openRecords } from "./records.js";
+import { drawShards } from "./shards.js";
 
 const POLL_MS = 1000;
 const TOPIC_VIEWS = { partitions: "Partitions", records: "Records", settings: "Settings" };
-const CLUSTER_VIEWS = ["transactions", "reassignments", "acls", "subscriptions"];
+const CLUSTER_VIEWS = ["shards", "transactions", "reassignments", "acls", "subscriptions"];
 
 /** @type {(id: string, name?: string) => Promise<any>} */
 const loadPage = (id, name = "") => load(id, { name, page: pageOf(id) });
@@ -39,6 +40,7 @@ const VIEWS = {
     (name) => load("group", { name, page: pageOf("offsets"), memberPage: pageOf("members") }),
     drawGroup,
   ],
+  shards: [async (chosen) => ({ ...(await load("shards")), chosen }), drawShards],
   transactions: [() => loadPage("transactions"), drawTransactions],
   reassignments: [() => loadPage("reassignments"), drawReassignments],
   acls: [() => loadFiltered("acls"), drawAcls],
@@ -46,7 +48,7 @@ const VIEWS = {
 };
 
 /**
- * The view that the URL's fragment names, and its topic or group.
+ * The view that the URL's fragment names, and its topic, group or shard.
  * @returns {{view: string, name: string}}
  */
 function route() {
@@ -54,7 +56,7 @@ function route() {
   const [view, topic, group] = ["view", "topic", "group"].map((key) => parameters.get(key));
   if (topic) return { view: Object.hasOwn(TOPIC_VIEWS, view) ? view : "partitions", name: topic };
   if (group !== null) return { view: "group", name: group };
-  return { view: CLUSTER_VIEWS.includes(view) ? view : "overview", name: "" };
+  return { view: CLUSTER_VIEWS.includes(view) ? view : "overview", name: parameters.get("shard") ?? "" };
 }
 
 /**

@@ -3,6 +3,7 @@
 import { trend } from "./charts.js";
 import { show, span } from "./dom.js";
 import { bar, chip, colour, link, pager, some, table } from "./parts.js";
+import { shardLink } from "./shards.js";
 import { NONE, age, bytes, count, rate } from "./units.js";
 
 /** @typedef {import("./parts.js").Page} Page */
@@ -110,6 +111,8 @@ export function drawPartitions(partitions) {
     ["Leader", (it) => (it.leader < 0 ? noLeader(it.verdict) : chip(it.leader)), "left"],
     ["Replicas", (it) => it.replicas.map((node) => chip(node, it.isr.includes(node))), "left"],
     ["ISR", (it) => it.isr.map((node) => chip(node)), "left"],
+    ["Shard here", (it) => (it.shard === null ? NONE : shardLink(it.shard)), "left"],
+    ["Log directory here", (it) => name(it.directory ?? NONE), "left"],
     ["Leader epoch", (it) => count(it.epoch)],
     ["End offset", (it) => count(it.endOffset)],
     [isTiered ? "Local size" : "Size", (it) => bytes(it.sizeBytes)],

@@ -4,6 +4,7 @@
 import { chart, linearScale, logScale } from "./charts.js";
 import { byId, html, note, show, span } from "./dom.js";
 import { bar, colour, setNodes, table } from "./parts.js";
+import { shardLink } from "./shards.js";
 import { NONE, age, bytes, count, latency, plural, rate } from "./units.js";
 
 /**
@@ -113,7 +114,7 @@ function drawNodes(overview) {
   chart("latency", "Produce latency", overview.points, times, logScale, latency);
   const meter = (share) => bar("meter", "", [[colour(overview.node), share]]);
   table("shards", [
-    ["Shard", (it) => String(it.id), "left"],
+    ["Shard", (it) => shardLink(it.id), "left"],
     ["CPU", (it) => [meter(it.cpu), `${count(it.cpu * 100)} %`], "left"],
     ["Buffers", (it) => [
       meter(it.bufferBytes / it.bufferLimitBytes),

@@ -1,0 +1,60 @@
+//! What the handlers know of a connection, on its way to another shard.
+//!
+//! Its watches and its fetch session stay behind, and the next Fetch starts new ones.
+
+use std::{cell::Cell, net::IpAddr, rc::Rc};
+
+use super::{
+    context::Peer, quota_charge::Throttle, response_budgets::ReadSpeed,
+    retried_batches::RetriedBatches, telemetry::ConnectionTelemetry,
+    unrouted_batches::UnroutedBatches,
+};
+use crate::security::Login;
+
+/// See the module.
+pub(crate) struct MovedPeer {
+    listener: usize,
+    address: IpAddr,
+    authenticated: bool,
+    login: Login,
+    telemetry: ConnectionTelemetry,
+    throttle: Throttle,
+    read_speed: ReadSpeed,
+    has_deleted_topics: bool,
+    retried_batches: RetriedBatches,
+    unrouted_batches: UnroutedBatches,
+}
+
+impl MovedPeer {
+    /// `None` during a login, and for a share consumer, whose locks belong to its shard. No request
+    /// of `peer` may be in progress.
+    pub(crate) fn of(peer: &Peer) -> Option<Self> {
+        peer.share_sessions.is_empty().then_some(())?;
+        Some(Self {
+            listener: peer.listener,
+            address: peer.address,
+            authenticated: peer.authenticated,
+            login: peer.login.copy_if_complete()?,
+            telemetry: (*peer.telemetry).clone(),
+            throttle: peer.throttle.clone(),
+            read_speed: peer.read_speed.get(),
+            has_deleted_topics: peer.has_deleted_topics.get(),
+            retried_batches: (*peer.retried_batches).clone(),
+            unrouted_batches: (*peer.unrouted_batches).clone(),
+        })
+    }
+
+    pub(crate) fn into_peer(self) -> Peer {
+        Peer {
+            authenticated: self.authenticated,
+            login: Rc::new(self.login),
+            telemetry: Rc::new(self.telemetry),
+            throttle: self.throttle,
+            read_speed: Cell::new(self.read_speed),
+            has_deleted_topics: Rc::new(Cell::new(self.has_deleted_topics)),
+            retried_batches: Rc::new(self.retried_batches),
+            unrouted_batches: Rc::new(self.unrouted_batches),
+            ..Peer::of(self.listener, self.address)
+        }
+    }
+}
