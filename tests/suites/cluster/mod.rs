@@ -1,5 +1,6 @@
 //! Forming and operating a cluster: replication, elections, reassignments and health.
 
+mod balancing;
 mod bulk_load;
 mod busy_disks_cluster;
 pub(crate) mod cluster_clients;

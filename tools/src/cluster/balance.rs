@@ -1,4 +1,5 @@
-//! `millrace cluster balance`: spreads replicas and leaders evenly over brokers and racks.
+//! `millrace cluster balance`: spreads replicas and leaders evenly over brokers, racks, shards and
+//! disks.
 
 use clap::{Args, ValueEnum};
 use indicatif::HumanBytes;
@@ -6,10 +7,14 @@ use millrace_engine::{group::OFFSETS_TOPIC, txn::TRANSACTION_STATE_TOPIC};
 use millrace_net::client::admin::{Admin, Election};
 
 use super::{
+    by_load::LoadPlan,
     byte_planner::{BytePlanner, loads, weights},
+    disk_moves::DiskPlan,
+    disk_planner::DiskMeasure,
     layout::{Assignment, Layout, Partition, Sizes, counted},
     moves::{Moving, Plan, number},
     planner::Planner,
+    shard_map::{ShardMap, read_loads},
 };
 use crate::{
     failure::{Failure, Outcome},
@@ -18,10 +23,10 @@ use crate::{
     table::Table,
 };
 
-/// Spread replicas and leaders evenly over brokers and racks
+/// Spread replicas and leaders evenly over brokers, racks, shards and disks
 ///
 /// The command waits for the moves. If it is interrupted they go on, and running it again resumes
-/// the wait. `millrace cluster reassign --cancel` takes them back.
+/// the wait. `millrace cluster reassign --cancel` takes back those between brokers.
 #[derive(Debug, Args)]
 pub struct Balance {
     /// Only these topics, comma-separated
@@ -40,10 +45,12 @@ pub struct Balance {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Measure {
-    /// The number of replicas on each broker
+    /// The number of replicas on each broker, shard and disk
     Replicas,
-    /// The bytes that each broker has on disk
+    /// The bytes on each broker and disk
     Bytes,
+    /// The requests and bytes of the last ten seconds. Leaders change before anything is copied
+    Load,
 }
 
 /// A broker, with its bytes before and after the plan.
@@ -55,23 +62,41 @@ impl Balance {
         let layout = Layout::read(&mut admin)?;
         self.check(&layout)?;
         let sizes = layout.sizes(&mut admin)?;
-        let wanted = self.assignment(&layout, &sizes);
+        let (wanted, by_load) = self.assignment(&mut admin, &layout, &sizes)?;
         let plan = Plan::new(&layout, &sizes, &wanted)?;
         let shifts = (self.by == Measure::Bytes).then(|| shifts(&layout, &sizes, &wanted));
-        if !self.moving.json {
+        let Moving { dry_run, json, throttle, .. } = self.moving;
+        if !json {
             shifts.as_deref().map_or(Ok(()), print_shifts)?;
-            plan.print(self.moving.dry_run)?;
+            by_load.as_ref().map_or(Ok(()), LoadPlan::print)?;
+            plan.print(dry_run)?;
         }
-        let mut elected = 0;
-        if !self.moving.dry_run {
-            let after = self.moving.carry_out(&mut admin, &layout, &plan)?;
-            elected = elect_preferred(&mut admin, &after, |id| self.includes(id))?;
+        let (mut layout, mut elected) = (layout, 0);
+        if !dry_run {
+            layout = self.moving.carry_out(&mut admin, &layout, &plan)?;
+            elected = elect_preferred(&mut admin, &layout, |id| self.includes(id))?;
         }
-        if self.moving.json {
-            let dry_run = self.moving.dry_run.into();
-            let mut fields =
-                vec![("dry_run", dry_run), ("moves", plan.json()), ("elected", number(elected))];
+        // The brokers have chosen the disks of their new replicas by now.
+        let rates = by_load.as_ref().map(LoadPlan::write_rates);
+        let by_size = if shifts.is_some() { DiskMeasure::Bytes } else { DiskMeasure::Replicas };
+        let measure = rates.as_ref().map_or(by_size, DiskMeasure::Rates);
+        let disks =
+            DiskPlan::read(&mut admin, (&layout, &wanted), measure, |id| self.includes(id))?;
+        if !json {
+            disks.print(dry_run)?;
+        }
+        if !dry_run {
+            disks.carry_out(&mut admin, &layout, throttle)?;
+        }
+        if json {
+            let mut fields = vec![
+                ("dry_run", dry_run.into()),
+                ("moves", plan.json()),
+                ("elected", number(elected)),
+            ];
             fields.extend(shifts.map(|all| ("brokers", all.iter().map(shift_json).collect())));
+            fields.extend(by_load.map(|it| ("brokers", it.json())));
+            fields.push(("log_dir_moves", disks.json()));
             return Json::Object(fields).print();
         }
         let mut output = Output::new();
@@ -101,11 +126,18 @@ impl Balance {
         Ok(())
     }
 
-    fn assignment(&self, layout: &Layout, sizes: &Sizes) -> Assignment {
+    fn assignment(
+        &self,
+        admin: &mut Admin,
+        layout: &Layout,
+        sizes: &Sizes,
+    ) -> Outcome<(Assignment, Option<LoadPlan>)> {
+        let loads = read_loads(admin, layout)?;
+        let shards = ShardMap::of_loads(layout, &loads);
         let (usable, factor) = (layout.usable(), self.replication_factor.map(usize::from));
         let chosen: Vec<_> =
             layout.partitions.keys().filter(|id| self.includes(id)).cloned().collect();
-        let mut planner = Planner::new(usable.clone(), layout.assignment());
+        let mut planner = Planner::new(usable.clone(), &shards, layout.assignment());
         for id in chosen.iter().filter(|id| {
             ![OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC].contains(&&*id.0) || !self.topic.is_empty()
         }) {
@@ -116,11 +148,15 @@ impl Balance {
             Measure::Bytes => {
                 let even = BytePlanner::new(&usable, &weights(sizes), planner.assignment().clone())
                     .balance(&chosen, &layout.assignment());
-                planner = Planner::new(usable, even);
+                planner = Planner::new(usable, &shards, even);
                 planner.balance_leaders(&chosen);
             }
+            Measure::Load => {
+                let plan = LoadPlan::new(layout, &loads, planner.assignment().clone(), &chosen)?;
+                return Ok((plan.wanted().clone(), Some(plan)));
+            }
         }
-        planner.assignment().clone()
+        Ok((planner.assignment().clone(), None))
     }
 }
 

@@ -9,6 +9,7 @@ use super::{
     moves::{Moving, Plan},
     planner::Planner,
     quorum::is_reachable,
+    shard_map::ShardMap,
 };
 use crate::{
     failure::{Failure, Outcome},
@@ -93,7 +94,8 @@ impl Decommission {
             );
             return Err(Failure::line(text));
         }
-        let mut planner = Planner::new(usable, present.clone());
+        let shards = ShardMap::read(admin, layout)?;
+        let mut planner = Planner::new(usable, &shards, present.clone());
         present.keys().for_each(|partition| planner.evict(partition, id));
         let plan = Plan::new(layout, &layout.sizes(admin)?, planner.assignment())?;
         let shrunk = planner.assignment().iter().filter(|(it, to)| to.len() < present[*it].len());

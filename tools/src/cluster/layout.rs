@@ -11,7 +11,7 @@ use std::{
 use millrace_engine::{
     config::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS},
     limits::NODE_ID_STEP,
-    types::lean::LeanCollect,
+    types::{TopicId, lean::LeanCollect},
 };
 use millrace_net::client::{
     admin::{Admin, AlterOp, ClusterDescription, ConfigEntry, Reassignments, Resource},
@@ -46,6 +46,7 @@ pub struct Layout {
     pub cluster_id: String,
     pub nodes: BTreeMap<i32, Node>,
     pub partitions: BTreeMap<Partition, PartitionInfo>,
+    pub topic_ids: BTreeMap<Arc<str>, TopicId>,
     pub moving: Reassignments,
 }
 
@@ -78,8 +79,8 @@ impl Layout {
                 }
             }
         }
-        let (partitions, moving) = Default::default();
-        Self { cluster_id: cluster.cluster_id, nodes, partitions, moving }
+        let (partitions, topic_ids, moving) = Default::default();
+        Self { cluster_id: cluster.cluster_id, nodes, partitions, topic_ids, moving }
     }
 
     pub fn with_partitions(mut self, moving: Reassignments, metadata: Cluster) -> Self {
@@ -91,6 +92,7 @@ impl Layout {
         }
         for (name, topic) in metadata.topics {
             let name: Arc<str> = name.into();
+            self.topic_ids.insert(name.clone(), topic.topic_id);
             for mut it in topic.partitions {
                 it.leader = self.node_of(it.leader);
                 (it.replicas, it.isr) = (self.nodes_of(&it.replicas), self.nodes_of(&it.isr));

@@ -1,17 +1,22 @@
 //! `millrace cluster`: describes a cluster, and moves partitions, leaders and votes between its
 //! nodes.
 //!
-//! `layout` reads the cluster, `planner` and `byte_planner` decide where replicas go, and `moves`
-//! and `throttle` carry a plan out. Each other module is a subcommand.
+//! `layout` reads the cluster, `shard_map` its shards, and the planners decide where replicas go.
+//! `moves`, `disk_moves` and `throttle` carry a plan out. The other modules are the subcommands.
 
 mod balance;
+mod by_load;
 mod byte_planner;
 mod decommission;
+mod disk_moves;
+mod disk_planner;
 mod drain;
 mod features;
 mod finalize_upgrade;
 mod health;
 mod layout;
+mod load;
+mod load_planner;
 mod log_dirs;
 mod members;
 mod moves;
@@ -20,6 +25,7 @@ mod planner;
 mod quorum;
 mod reassign;
 mod recover_quorum;
+mod shard_map;
 mod status;
 mod throttle;
 
@@ -37,6 +43,7 @@ pub enum Cluster {
     /// Print the nodes, the health of the partitions and the progress of reassignments
     Status(Query),
     Health(health::Health),
+    Load(load::Load),
     Drain(drain::Drain),
     Balance(balance::Balance),
     Decommission(decommission::Decommission),
@@ -81,6 +88,7 @@ impl Cluster {
         match self {
             Self::Status(query) => status::run(&query),
             Self::Health(command) => command.run(),
+            Self::Load(command) => command.run(),
             Self::Drain(command) => command.run(),
             Self::Balance(command) => command.run(),
             Self::Decommission(command) => command.run(),

@@ -34,7 +34,7 @@ pub struct Moving {
     pub administration: Administration,
     /// Limit what each broker sends and receives for the moves, in bytes per second, such as 50MiB
     #[arg(long, value_name = "BYTES", value_parser = rate)]
-    throttle: Option<usize>,
+    pub throttle: Option<usize>,
     /// Print the plan and change nothing
     #[arg(long)]
     pub dry_run: bool,

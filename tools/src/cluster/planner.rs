@@ -1,53 +1,94 @@
 //! Decides where replicas and preferred leaders go. It does no I/O.
 //!
 //! A replica moves only to a strictly better broker: one whose rack has fewer replicas of the
-//! partition, or else one with fewer replicas of the topic, or else with fewer replicas in all. So
-//! planning ends, and a balanced cluster gets an empty plan. Replicas count equally, whatever their
-//! size.
+//! partition, or else one with fewer replicas of the topic, or else with fewer replicas in all.
+//! Both are counted for the broker and for the partition's shard on it. So planning ends, and a
+//! balanced cluster gets an empty plan. Replicas count equally, whatever their size.
 
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
 use millrace_engine::types::lean::LeanSort;
 
-use super::layout::{Assignment, Partition};
+use super::{
+    layout::{Assignment, Partition},
+    shard_map::ShardMap,
+};
 
-/// How many replicas, or preferred leaders, each broker has.
-#[derive(Default)]
-struct Load {
-    of_topic: BTreeMap<(Arc<str>, i32), i64>,
-    total: BTreeMap<i32, i64>,
+/// How many partitions are in each place: of each topic, and in all.
+struct Counts<Place> {
+    of_topic: BTreeMap<Arc<str>, BTreeMap<Place, i64>>,
+    total: BTreeMap<Place, i64>,
 }
 
-impl Load {
-    fn add(&mut self, topic: &Arc<str>, broker: i32, count: i64) {
-        *self.of_topic.entry((topic.clone(), broker)).or_default() += count;
-        *self.total.entry(broker).or_default() += count;
+impl<Place: Copy + Ord> Counts<Place> {
+    fn new() -> Self {
+        Self { of_topic: BTreeMap::new(), total: BTreeMap::new() }
     }
 
-    fn of(&self, topic: &Arc<str>, broker: i32) -> (i64, i64) {
-        let of_topic = self.of_topic.get(&(topic.clone(), broker));
-        (*of_topic.unwrap_or(&0), *self.total.get(&broker).unwrap_or(&0))
+    fn add(&mut self, topic: &Arc<str>, place: Place, count: i64) {
+        *self.of_topic.entry(topic.clone()).or_default().entry(place).or_default() += count;
+        *self.total.entry(place).or_default() += count;
+    }
+
+    fn of(&self, topic: &str, place: Place) -> [i64; 2] {
+        let of_topic = self.of_topic.get(topic).and_then(|it| it.get(&place));
+        [of_topic, self.total.get(&place)].map(|it| it.copied().unwrap_or(0))
+    }
+}
+
+/// How many replicas, or preferred leaders, each broker and each shard has.
+struct Load<'a> {
+    map: &'a ShardMap,
+    /// With equal shard counts, even shards leave room for even brokers, but not the reverse.
+    shards_come_first: bool,
+    brokers: Counts<i32>,
+    shards: Counts<(i32, u16)>,
+}
+
+impl<'a> Load<'a> {
+    fn new(map: &'a ShardMap, usable: &BTreeMap<i32, Option<String>>) -> Self {
+        let counts = || usable.keys().map(|it| map.count(*it));
+        let shards_come_first = counts().min() == counts().max();
+        Self { map, shards_come_first, brokers: Counts::new(), shards: Counts::new() }
+    }
+
+    fn add(&mut self, id: &Partition, broker: i32, count: i64) {
+        self.brokers.add(&id.0, broker, count);
+        self.shards.add(&id.0, (broker, self.map.shard(id, broker)), count);
+    }
+
+    fn of(&self, id: &Partition, broker: i32) -> [i64; 4] {
+        let of_shard = self.shards.of(&id.0, (broker, self.map.shard(id, broker)));
+        let mut both = [self.brokers.of(&id.0, broker), of_shard];
+        both.rotate_left(self.shards_come_first.into());
+        [both[0][0], both[1][0], both[0][1], both[1][1]]
     }
 }
 
 /// See the module.
-pub struct Planner {
+pub struct Planner<'a> {
     /// The rack of each broker that may get replicas.
     usable: BTreeMap<i32, Option<String>>,
     /// Where the replicas are now.
     present: Assignment,
     assignment: Assignment,
-    load: Load,
+    load: Load<'a>,
+    /// How often each broker has got a replica beside each first replica.
+    partners: Counts<(i32, i32)>,
 }
 
-impl Planner {
+impl<'a> Planner<'a> {
     /// `assignment` has all partitions, since those that stay count towards the load too.
-    pub fn new(usable: BTreeMap<i32, Option<String>>, assignment: Assignment) -> Self {
-        let mut load = Load::default();
-        for ((topic, _), replicas) in &assignment {
-            replicas.iter().for_each(|broker| load.add(topic, *broker, 1));
+    pub fn new(
+        usable: BTreeMap<i32, Option<String>>,
+        shards: &'a ShardMap,
+        assignment: Assignment,
+    ) -> Self {
+        let mut load = Load::new(shards, &usable);
+        for (id, replicas) in &assignment {
+            replicas.iter().for_each(|broker| load.add(id, *broker, 1));
         }
-        Self { usable, present: assignment.clone(), assignment, load }
+        Self { usable, present: assignment.clone(), assignment, load, partners: Counts::new() }
     }
 
     pub fn assignment(&self) -> &Assignment {
@@ -55,15 +96,16 @@ impl Planner {
     }
 
     /// Lower is better. `others` are the partition's other replicas.
-    fn cost(&self, topic: &Arc<str>, others: &[i32], broker: i32) -> (bool, usize, (i64, i64)) {
+    fn cost(&self, id: &Partition, others: &[i32], broker: i32) -> (bool, usize, [i64; 4]) {
         let rack = self.usable.get(&broker);
         let neighbours = others.iter().filter(|it| **it != broker && self.usable.get(it) == rack);
-        (rack.is_none(), neighbours.count(), self.load.of(topic, broker))
+        (rack.is_none(), neighbours.count(), self.load.of(id, broker))
     }
 
-    fn best_free(&self, topic: &Arc<str>, others: &[i32]) -> Option<i32> {
+    fn best_free(&self, id: &Partition, others: &[i32]) -> Option<i32> {
         let free = self.usable.keys().copied().filter(|broker| !others.contains(broker));
-        free.min_by_key(|broker| self.cost(topic, others, *broker))
+        let partnered = |broker| others.first().map(|it| self.partners.of(&id.0, (*it, broker)));
+        free.min_by_key(|broker| (self.cost(id, others, *broker), partnered(*broker)))
     }
 
     fn edit<T>(&mut self, id: &Partition, edit: impl FnOnce(&mut Self, &mut Vec<i32>) -> T) -> T {
@@ -77,9 +119,9 @@ impl Planner {
     pub fn evict(&mut self, id: &Partition, broker: i32) {
         self.edit(id, |planner, replicas| {
             let Some(at) = replicas.iter().position(|it| *it == broker) else { return };
-            planner.load.add(&id.0, replicas.remove(at), -1);
-            if let Some(new) = planner.best_free(&id.0, replicas) {
-                planner.load.add(&id.0, new, 1);
+            planner.load.add(id, replicas.remove(at), -1);
+            if let Some(new) = planner.best_free(id, replicas) {
+                planner.load.add(id, new, 1);
                 replicas.insert(at, new);
             }
         });
@@ -89,15 +131,16 @@ impl Planner {
     pub fn resize(&mut self, id: &Partition, factor: usize) {
         self.edit(id, |planner, replicas| {
             while let Some(new) =
-                planner.best_free(&id.0, replicas).filter(|_| replicas.len() < factor)
+                planner.best_free(id, replicas).filter(|_| replicas.len() < factor)
             {
-                planner.load.add(&id.0, new, 1);
+                planner.load.add(id, new, 1);
+                replicas.first().inspect(|it| planner.partners.add(&id.0, (**it, new), 1));
                 replicas.push(new);
             }
             while replicas.len() > factor {
-                let worst = (0..replicas.len())
-                    .max_by_key(|at| planner.cost(&id.0, replicas, replicas[*at]));
-                planner.load.add(&id.0, replicas.remove(worst.unwrap_or(0)), -1);
+                let worst =
+                    (0..replicas.len()).max_by_key(|at| planner.cost(id, replicas, replicas[*at]));
+                planner.load.add(id, replicas.remove(worst.unwrap_or(0)), -1);
             }
         });
     }
@@ -111,13 +154,32 @@ impl Planner {
         self.balance_leaders(partitions);
     }
 
-    /// Evens out the preferred leaders of these partitions, which copies nothing.
+    /// Evens out the preferred leaders of these partitions, and then their successors, which copies
+    /// nothing.
     pub fn balance_leaders(&mut self, partitions: &[Partition]) {
-        let mut leaders = Load::default();
-        for ((topic, _), replicas) in &self.assignment {
-            replicas.first().into_iter().for_each(|broker| leaders.add(topic, *broker, 1));
+        let mut leaders = Load::new(self.load.map, &self.usable);
+        for (id, replicas) in &self.assignment {
+            replicas.first().into_iter().for_each(|broker| leaders.add(id, *broker, 1));
         }
         while partitions.iter().filter(|id| self.improve_leader(id, &mut leaders)).count() > 0 {}
+        let mut pairs = Counts::new();
+        for (id, replicas) in self.assignment.iter().filter(|it| it.1.len() > 1) {
+            pairs.add(&id.0, (replicas[0], replicas[1]), 1);
+        }
+        while partitions.iter().filter(|id| self.improve_successor(id, &mut pairs)).count() > 0 {}
+    }
+
+    /// The second replica leads when the first is down, so each leader's are spread.
+    fn improve_successor(&mut self, id: &Partition, pairs: &mut Counts<(i32, i32)>) -> bool {
+        let Some(replicas) = self.assignment.get_mut(id).filter(|it| it.len() > 2) else {
+            return false;
+        };
+        pairs.add(&id.0, (replicas[0], replicas[1]), -1);
+        let best =
+            (1..replicas.len()).min_by_key(|at| pairs.of(&id.0, (replicas[0], replicas[*at])));
+        replicas.swap(1, best.unwrap_or(1));
+        pairs.add(&id.0, (replicas[0], replicas[1]), 1);
+        best != Some(1)
     }
 
     /// Moves the worst replica for which there is a better broker. Returns whether there was one.
@@ -126,28 +188,27 @@ impl Planner {
             let mut worst_first: Vec<_> = (0..replicas.len()).rev().collect();
             let exists = |at: &usize| planner.present[id].contains(&replicas[*at]);
             worst_first.retain(|at| may_copy || !exists(at));
-            worst_first
-                .lean_sort_by_key(|at| Reverse(planner.cost(&id.0, replicas, replicas[*at])));
+            worst_first.lean_sort_by_key(|at| Reverse(planner.cost(id, replicas, replicas[*at])));
             worst_first.into_iter().any(|at| {
                 let old = replicas.remove(at);
-                planner.load.add(&id.0, old, -1);
-                let cost = |broker: &i32| planner.cost(&id.0, replicas, *broker);
-                let new = planner.best_free(&id.0, replicas).filter(|it| cost(it) < cost(&old));
-                planner.load.add(&id.0, new.unwrap_or(old), 1);
+                planner.load.add(id, old, -1);
+                let cost = |broker: &i32| planner.cost(id, replicas, *broker);
+                let new = planner.best_free(id, replicas).filter(|it| cost(it) < cost(&old));
+                planner.load.add(id, new.unwrap_or(old), 1);
                 replicas.insert(at, new.unwrap_or(old));
                 new.is_some()
             })
         })
     }
 
-    fn improve_leader(&mut self, id: &Partition, leaders: &mut Load) -> bool {
+    fn improve_leader(&mut self, id: &Partition, leaders: &mut Load<'_>) -> bool {
         let Some(replicas) = self.assignment.get_mut(id).filter(|it| !it.is_empty()) else {
             return false;
         };
-        leaders.add(&id.0, replicas[0], -1);
-        let best = (0..replicas.len()).min_by_key(|at| leaders.of(&id.0, replicas[*at]));
+        leaders.add(id, replicas[0], -1);
+        let best = (0..replicas.len()).min_by_key(|at| leaders.of(id, replicas[*at]));
         replicas.rotate_left(best.unwrap_or(0));
-        leaders.add(&id.0, replicas[0], 1);
+        leaders.add(id, replicas[0], 1);
         best != Some(0)
     }
 }
@@ -155,6 +216,8 @@ impl Planner {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+
+    use millrace_engine::{io::fake::Random, types::TopicId};
 
     use super::*;
 
@@ -170,8 +233,17 @@ mod tests {
     }
 
     fn balanced(racks: &str, assignment: Assignment, factor: usize) -> Assignment {
+        balanced_on(racks, &ShardMap::default(), assignment, factor)
+    }
+
+    fn balanced_on(
+        racks: &str,
+        shards: &ShardMap,
+        assignment: Assignment,
+        factor: usize,
+    ) -> Assignment {
         let all: Vec<_> = assignment.keys().cloned().collect();
-        let mut planner = Planner::new(brokers(racks), assignment);
+        let mut planner = Planner::new(brokers(racks), shards, assignment);
         all.iter().for_each(|partition| planner.resize(partition, factor));
         planner.balance(&all);
         planner.assignment
@@ -205,6 +277,33 @@ mod tests {
     }
 
     #[test]
+    fn shards_and_the_successors_of_each_leader_are_even_too() {
+        let mut random = Random::new(1);
+        for count in (2..=12).cycle().take(44) {
+            let (racks, cores) = ("a".repeat(count), random.pick(&[1, 3, 16, 128]));
+            let sizes = random.pick(&[&[240][..], &[1; 120], &[64, 12, 3, 100]]);
+            let factor = 1 + random.below(count.min(3));
+            let ids =
+                (0..sizes.len()).map(|it| (it.to_string().into(), TopicId([random.byte(); 16])));
+            let counts = brokers(&racks).into_keys().map(|id| (id, cores)).collect();
+            let shards = ShardMap::new(counts, ids.collect());
+            let plan = balanced_on(&racks, &shards, topics(sizes, &[1]), factor);
+            let case = format!("{count} x {cores}, {factor} replicas, {} topics", sizes.len());
+            let led = |id| plan.values().filter(|it| it[0] == id).count();
+            assert!(spread(&racks, led) <= 3, "{case}");
+            for shard in 0..cores {
+                let own = plan.iter().filter(|it| shards.shard(it.0, 1) == shard);
+                let led = |id| own.clone().filter(|it| it.1[0] == id).count();
+                assert!(spread(&racks, led) <= 3, "{case}");
+            }
+            let inherited = |id| plan.values().filter(|it| it.starts_with(&[1, id])).count();
+            let most = brokers(&racks).into_keys().map(inherited).max().expect("a broker");
+            assert!(factor < 3 || most <= led(1).div_ceil(2) + 1, "{case}: {most} of {}", led(1));
+            assert_eq!(balanced_on(&racks, &shards, plan.clone(), factor), plan, "{case}");
+        }
+    }
+
+    #[test]
     fn a_higher_factor_keeps_the_replicas_of_an_even_topic() {
         let before: Assignment =
             (0..3).map(|index| (("t".into(), index), vec![index + 1])).collect();
@@ -227,7 +326,8 @@ mod tests {
         for (racks, expected) in [("abcba", vec![2, 5, 3]), ("abc", vec![2, 3])] {
             let mut usable = brokers(racks);
             usable.remove(&1);
-            let mut planner = Planner::new(usable, topics(&[1], &[2, 1, 3]));
+            let shards = ShardMap::default();
+            let mut planner = Planner::new(usable, &shards, topics(&[1], &[2, 1, 3]));
             planner.evict(&id, 1);
             assert_eq!(planner.assignment()[&id], expected);
         }

@@ -16,6 +16,7 @@ use super::{
     moves::{self, rate},
     plan_file::{self, PlanFile},
     planner::Planner,
+    shard_map::ShardMap,
     throttle,
 };
 use crate::{
@@ -104,7 +105,7 @@ impl Reassign {
         session.output.flush().and(outcome)
     }
 
-    fn generate(&self, Session { layout, output, .. }: &mut Session) -> Outcome {
+    fn generate(&self, Session { admin, layout, output }: &mut Session) -> Outcome {
         let path = self.topics_to_move_json_file.as_deref();
         let topics = path.map(plan_file::read_topics).transpose()?.unwrap_or_default();
         layout.check_topics(&topics)?;
@@ -114,7 +115,8 @@ impl Reassign {
         let usable = layout.nodes_of(&self.brokers).iter().map(rack).collect::<Outcome<_>>()?;
         let is_chosen = |id: &Partition, _: &mut Vec<i32>| topics.iter().any(|it| *it == *id.0);
         let mut present = layout.assignment();
-        let mut planner = Planner::new(usable, present.clone());
+        let shards = ShardMap::read(admin, layout).unwrap_or_default();
+        let mut planner = Planner::new(usable, &shards, present.clone());
         present.retain(is_chosen);
         let count = BTreeSet::from_iter(layout.nodes_of(&self.brokers)).len();
         if let Some((id, replicas)) = present.iter().find(|(_, replicas)| replicas.len() > count) {

@@ -48,6 +48,11 @@ pub fn set_for_log_dirs(admin: &mut Admin, layout: &Layout, rate: usize) -> Outc
     alter_brokers(admin, layout, &[AlterOp::Set(LOG_DIR_RATE.to_owned(), rate.to_string())])
 }
 
+/// Undoes [`set_for_log_dirs`].
+pub fn clear_for_log_dirs(admin: &mut Admin, layout: &Layout) -> Outcome {
+    alter_brokers(admin, layout, &[AlterOp::Delete(LOG_DIR_RATE.to_owned())])
+}
+
 /// Removes the rates of all online brokers, and the lists of those of `topics` that still exist.
 pub fn clear(admin: &mut Admin, layout: &Layout, topics: &BTreeSet<&str>) -> Outcome {
     let delete = |name: &str| AlterOp::Delete(name.to_owned());

@@ -4,7 +4,7 @@ mod certificates;
 mod closing;
 mod flood;
 mod http;
-
+mod moves;
 mod peers;
 mod rig;
 mod sasl;

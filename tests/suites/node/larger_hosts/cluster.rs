@@ -17,7 +17,7 @@ use millrace_tests::{
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
 use super::{
-    METRICS_LISTENER, NO_LAG,
+    IN_TURN, METRICS_LISTENER, NO_LAG,
     counts::{Footprint, Links, Messages},
     produce_from_each_shard,
 };
@@ -38,6 +38,7 @@ impl Hosts {
     fn start(shards: &[u16]) -> Self {
         let own = [
             NO_LAG,
+            IN_TURN,
             ("default.replication.factor", "3"),
             ("min.insync.replicas", "2"),
             ("auto.leader.rebalance.enable", "false"),

@@ -103,14 +103,16 @@ impl Messages {
     }
 
     fn total(&self) -> u64 {
-        let of_node = |listener: &String| -> u64 {
-            let page = minreq::get(format!("http://{listener}/metrics")).send().expect("metrics");
-            let lines = page.as_str().expect("text").lines();
-            let series = lines.filter(|line| line.starts_with("millrace_shard_messages_total{"));
-            series.map(|it| it.rsplit_once(' ').expect(it).1.parse::<u64>().expect(it)).sum()
-        };
-        self.listeners.iter().map(of_node).sum()
+        self.listeners.iter().flat_map(|it| by_shard(it, "millrace_shard_messages_total")).sum()
     }
+}
+
+/// The value of a metric for each shard.
+pub(super) fn by_shard(listener: &str, name: &str) -> Vec<u64> {
+    let page = minreq::get(format!("http://{listener}/metrics")).send().expect("metrics");
+    let (lines, start) = (page.as_str().expect("text").lines(), format!("{name}{{"));
+    let series = lines.filter(|line| line.starts_with(&start));
+    series.map(|it| it.rsplit_once(' ').expect(it).1.parse().expect(it)).collect()
 }
 
 /// The TCP connections to some peer ports at one moment.

@@ -4,6 +4,8 @@
 
 mod cluster;
 mod counts;
+mod moves;
+mod placement;
 mod single_node;
 
 use std::net::SocketAddr;
@@ -15,8 +17,10 @@ const METRICS_LISTENER: &str = "millrace.metrics.listener";
 /// Measuring consumer lag would send messages between shards.
 const NO_LAG: (&str, &str) = ("millrace.metrics.lag.interval.ms", "0");
 
+const IN_TURN: (&str, &str) = ("millrace.connections.placement", "round-robin");
+
 /// Writes a record to each of `partitions` from each shard of a broker, and returns their number.
-/// Shards that share CPUs get new connections in turn, so nobody else may connect meanwhile.
+/// The broker needs [`IN_TURN`], and nobody else may connect meanwhile.
 fn produce_from_each_shard(
     broker: SocketAddr,
     shards: u64,

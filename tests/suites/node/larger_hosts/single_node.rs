@@ -9,7 +9,7 @@ use millrace_tests::{
 };
 
 use super::{
-    METRICS_LISTENER, NO_LAG,
+    IN_TURN, METRICS_LISTENER, NO_LAG,
     counts::{Footprint, Messages},
     produce_from_each_shard,
 };
@@ -46,7 +46,7 @@ fn messages_between_shards_follow_their_formulas() {
     for shards in [2, 4, 8, 16, 64] {
         let listener = format!("127.0.0.1:{}", free_port());
         let options = with_shards(shards).with(METRICS_LISTENER, &listener);
-        let broker = Broker::start(options.with(NO_LAG.0, NO_LAG.1));
+        let broker = Broker::start(options.with(NO_LAG.0, NO_LAG.1).with(IN_TURN.0, IN_TURN.1));
         let connect = || Connection::open(broker.address()).expect("it accepts");
         let mut messages = Messages::when_quiet(vec![listener]);
         // Each shard gets one partition, so all but one are remote to any connection.

@@ -14,6 +14,7 @@ mod port_mapping;
 mod prometheus;
 mod queues;
 mod record_cache;
+mod shards;
 mod single_node;
 mod tiers;
 mod wide_responses;

@@ -165,6 +165,7 @@ impl Diagnosis {
                 }
                 Some(Ok(disks)) => {
                     disks.log_dirs.iter().for_each(|dir| self.check_log_dir(id, dir));
+                    self.notes.extend(super::skew::notes(id, &disks.log_dirs));
                     disks.slow_dirs.iter().for_each(|dir| self.add_slow_log_dir(id, dir));
                     disks.set_aside.iter().for_each(|(dir, it)| self.check_set_aside(id, dir, *it));
                     disks.bucket.problems.iter().for_each(|it| self.check_bucket(id, it));
@@ -431,7 +432,8 @@ mod tests {
                 PartitionInfo { partition: 0, leader: 1, leader_epoch: 0, replicas, isr, offline };
             let (cluster_id, nodes, brokers, in_sync_min, leaderless, gaps) = Default::default();
             let (partitions, moving) = ([(id.clone(), info)].into(), [(id.clone(), moving)].into());
-            let layout = Layout { cluster_id, nodes, partitions, moving };
+            let layout =
+                Layout { cluster_id, nodes, partitions, topic_ids: BTreeMap::new(), moving };
             let mut found = Diagnosis::default();
             found.check_partitions(&Survey {
                 layout,

@@ -3,6 +3,7 @@
 mod diagnosis;
 mod differences;
 mod logs;
+mod skew;
 mod survey;
 
 use std::{

@@ -1,0 +1,164 @@
+//! Plans the moves between log directories for all brokers, shows them and carries them out.
+
+use std::{collections::BTreeMap, thread};
+
+use indicatif::HumanBytes;
+use millrace_net::client::admin::{Admin, LogDir};
+
+use super::{
+    disk_planner::{self, DiskMeasure, DiskMove},
+    layout::{Assignment, Layout, POLL, Partition, counted, name, some_names},
+    moves::number,
+    throttle,
+};
+use crate::{
+    failure::{Failure, Outcome},
+    json::Json,
+    output::Output,
+    table::Table,
+};
+
+/// The log directories of a broker. With per-core listeners, each of its IDs has a part of them.
+struct Disks {
+    dirs: Vec<LogDir>,
+    /// The broker ID that has named each replica.
+    listed_as: BTreeMap<Partition, i32>,
+}
+
+impl Disks {
+    fn read(admin: &mut Admin, ids: &[i32]) -> Outcome<Self> {
+        let (mut dirs, mut listed_as) = (Vec::<LogDir>::new(), BTreeMap::new());
+        for id in ids {
+            for mut dir in admin.log_dirs(*id)? {
+                listed_as.extend(
+                    dir.logs.iter().map(|it| ((it.topic.as_str().into(), it.partition), *id)),
+                );
+                match dirs.iter_mut().find(|it| it.path == dir.path) {
+                    Some(known) => known.logs.append(&mut dir.logs),
+                    None => dirs.push(dir),
+                }
+            }
+        }
+        Ok(Self { dirs, listed_as })
+    }
+
+    fn copies(&self) -> usize {
+        self.dirs.iter().flat_map(|it| &it.logs).filter(|it| it.is_future).count()
+    }
+
+    /// Whether the replica is at its destination, or has left the broker.
+    fn is_done(&self, it: &DiskMove) -> bool {
+        let others = self.dirs.iter().filter(|dir| dir.path != it.to).flat_map(|dir| &dir.logs);
+        others.into_iter().all(|log| (&*log.topic, log.partition) != (&it.id.0, it.id.1))
+    }
+}
+
+/// The moves of each broker, with the broker ID to ask for each.
+pub struct DiskPlan(BTreeMap<i32, Vec<(DiskMove, i32)>>);
+
+impl DiskPlan {
+    /// Replicas that `wanted` takes off their broker do not count.
+    pub fn read(
+        admin: &mut Admin,
+        (layout, wanted): (&Layout, &Assignment),
+        measure: DiskMeasure<'_>,
+        is_movable: impl Fn(&Partition) -> bool,
+    ) -> Outcome<Self> {
+        let mut moves = BTreeMap::new();
+        for (id, node) in layout.nodes.iter().filter(|(_, it)| it.is_online) {
+            let Disks { mut dirs, listed_as } = Disks::read(admin, &node.listed_as)?;
+            let stays =
+                |partition: Partition| wanted.get(&partition).is_some_and(|it| it.contains(id));
+            dirs.iter_mut().for_each(|dir| {
+                dir.logs.retain(|it| stays((it.topic.as_str().into(), it.partition)))
+            });
+            let planned = disk_planner::plan(&dirs, measure, &is_movable).into_iter();
+            moves.insert(
+                *id,
+                planned.map(|it| (listed_as[&it.id], it)).map(|(id, it)| (it, id)).collect(),
+            );
+        }
+        Ok(Self(moves))
+    }
+
+    fn moves(&self) -> impl Iterator<Item = (i32, &DiskMove)> {
+        self.0.iter().flat_map(|(broker, moves)| moves.iter().map(|it| (*broker, &it.0)))
+    }
+
+    pub fn json(&self) -> Json {
+        let of = |(broker, it): (i32, &DiskMove)| {
+            Json::Object(vec![
+                ("topic", (&*it.id.0).into()),
+                ("partition", it.id.1.into()),
+                ("broker", broker.into()),
+                ("from", it.from.as_str().into()),
+                ("to", it.to.as_str().into()),
+                ("bytes", number(it.bytes)),
+            ])
+        };
+        self.moves().map(of).collect()
+    }
+
+    /// Prints a summary, and with `in_full` every move. An empty plan prints nothing.
+    pub fn print(&self, in_full: bool) -> Outcome {
+        let (mut output, count) = (Output::new(), self.moves().count());
+        if count > 0 && in_full {
+            let mut table =
+                Table::new(&["PARTITION", "BROKER", "FROM", "TO", "TO-COPY"].map(|it| (it, 0)));
+            for (broker, DiskMove { id, from, to, bytes }) in self.moves() {
+                let size = HumanBytes(*bytes).to_string();
+                table.row(vec![name(id), broker.to_string(), from.clone(), to.clone(), size]);
+            }
+            table.print(&mut output)?;
+        }
+        if count > 0 {
+            let (replicas, bytes) =
+                (counted(count, "replica"), HumanBytes(self.moves().map(|it| it.1.bytes).sum()));
+            output.line(&format!(
+                "Plan: move {replicas} to other log directories and copy {bytes}."
+            ))?;
+        }
+        output.flush()
+    }
+
+    /// Starts the moves, and waits until they and all earlier ones have ended.
+    pub fn carry_out(&self, admin: &mut Admin, layout: &Layout, rate: Option<usize>) -> Outcome {
+        let rate = rate.filter(|_| self.moves().count() > 0);
+        rate.map_or(Ok(()), |rate| throttle::set_for_log_dirs(admin, layout, rate))?;
+        let outcome = self.start(admin).and_then(|()| self.follow(admin, layout));
+        outcome.and(rate.map_or(Ok(()), |_| throttle::clear_for_log_dirs(admin, layout)))
+    }
+
+    fn start(&self, admin: &mut Admin) -> Outcome {
+        for (DiskMove { id, to, .. }, broker) in self.0.values().flatten() {
+            let started = admin.move_replica(*broker, &id.0, id.1, to);
+            started.map_err(|error| error.during(&format!("moving {} to {to}", name(id))))?;
+        }
+        Ok(())
+    }
+
+    fn follow(&self, admin: &mut Admin, layout: &Layout) -> Outcome {
+        for (broker, moves) in &self.0 {
+            // A copy shows only once it has begun, and is missing for a moment at its end.
+            let mut quiet_polls = 0;
+            loop {
+                let disks = Disks::read(admin, &layout.node(*broker)?.listed_as)?;
+                quiet_polls = if disks.copies() > 0 { 0 } else { quiet_polls + 1 };
+                let left = moves.iter().filter(|it| quiet_polls > 0 && !disks.is_done(&it.0));
+                let left: Vec<_> = left.map(|it| &it.0.id).collect();
+                if quiet_polls > 0 && left.is_empty() {
+                    break;
+                } else if quiet_polls > QUIET_POLLS_MAX {
+                    let names = some_names(&left);
+                    let text = format!("broker {broker} has not moved {names}; its log says why");
+                    return Err(Failure::line(text));
+                }
+                thread::sleep(POLL);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A move has failed if its broker has shown no copy for so many polls.
+const QUIET_POLLS_MAX: u32 = 100;
