@@ -369,7 +369,7 @@ pub const GROUP_LOAD_PIECE_BYTES: usize = READ_CHUNK_BYTES;
 /// What each record adds to the bytes of one turn of such a load. A tiny one can create a group.
 pub(crate) const GROUP_LOAD_RECORD_BYTES: usize = 128;
 
-/// Pause of such a reading where there is nothing to read now, in milliseconds.
+/// The longest pause of such a load if there is nothing to read now, in milliseconds.
 pub const GROUP_LOAD_PAUSE_MS: u64 = 20;
 
 /// Longest wait of a call for the log of its coordinator to be read, in milliseconds. Clients wait

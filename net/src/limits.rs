@@ -232,9 +232,18 @@ pub const RECORDS_NAMED_PER_PRODUCE: usize = 4 * millrace_engine::limits::RECORD
 /// Bytes of a request that a shard copies between two turns of its other tasks.
 pub const MOVED_AT_A_TIME_BYTES: usize = 256 << 10;
 
-/// Largest Fetch that lets later requests of its connection start, in bytes; some thousand
-/// partitions. A longer one waits alone, so that waiting copies stay small together.
+/// Largest Fetch or commit that lets later requests of its connection start, in bytes; some
+/// thousand partitions. A longer one waits alone, so that waiting copies stay small together.
 pub const WAITING_REQUEST_BYTES: usize = 64 << 10;
+
+/// For how long fetches wait only briefly after their consumer may have found a new partition here.
+pub(crate) const SHORT_FETCHES_FOR: Duration = Duration::from_secs(1);
+
+/// The shortest of those waits.
+pub(crate) const SHORT_FETCH_WAIT_MIN: Duration = Duration::from_millis(5);
+
+/// What each held fetch of a shard adds to that. A shard so repeats at most 10,000 in a second.
+pub(crate) const SHORT_FETCH_SPACING: Duration = Duration::from_micros(100);
 
 // What a connection's waiting requests hold together is no more than its longest one may.
 const _: () =

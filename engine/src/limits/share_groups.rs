@@ -33,7 +33,7 @@ pub(crate) const SHARE_SAVES_AT_ONCE: usize = 4;
 /// How long an acknowledgement waits while saves fail. Clients give up after 30 s by default.
 pub(crate) const SHARE_ACKNOWLEDGE_TIMEOUT_MS: u64 = 15_000;
 
-/// The pause before a failed request to a coordinator or to a dead-letter topic is repeated.
+/// The longest pause before a failed request to a coordinator or a dead-letter topic is repeated.
 pub(crate) const SHARE_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The shortest `share.record.lock.duration.ms`.

@@ -88,7 +88,12 @@ pub use self::{
 };
 #[doc(hidden)]
 pub use self::{
-    api::{produce_group::ProduceGroup, stored::until_stored},
+    api::{
+        handovers::{Handover, Handovers},
+        ordered_calls::OrderedCall,
+        produce_group::ProduceGroup,
+        stored::until_stored,
+    },
     sync::{admission, semaphore},
 };
 pub use crate::{

@@ -11,7 +11,7 @@ use crate::{
             message::{Envelope, ShardMessage},
             postbox::Waiter,
         },
-        sync::join::Join,
+        sync::{join::Join, signal::Signal},
     },
     types::ShardId,
 };
@@ -34,6 +34,23 @@ pub(super) trait Stop {
 
 /// A request whose type is erased. It takes the serving shard, the requester and its token.
 type Handler<E> = Box<dyn FnOnce(&Shard<E>, ShardId, u64) + Send + Sync>;
+
+/// As [`Shard::ask`], and fires `placed` when the request has its place in the order of that shard.
+pub(super) async fn ask_in_order<E: Env, R: Request<E>>(
+    shard: &Shard<E>,
+    to: ShardId,
+    request: R,
+    placed: &Signal,
+) -> Option<R::Response> {
+    if to == shard.id() {
+        let serving = request.serve(shard.clone());
+        placed.fire();
+        return Some(serving.await);
+    }
+    let response = shard.begin_request(to, request).await;
+    placed.fire();
+    response.await
+}
 
 impl<E: Env> Shard<E> {
     /// Has the shard `to` serve `request`. The response is `None` if that shard has ended.

@@ -54,6 +54,15 @@ impl<E: Env> Router<E> {
         self.shard.ask(to, request)
     }
 
+    /// See [`Shard::begin_request`].
+    pub(super) async fn begin<R: Request<E>>(
+        &self,
+        to: ShardId,
+        request: R,
+    ) -> impl Future<Output = Option<R::Response>> + use<E, R> {
+        self.shard.begin_request(to, request).await
+    }
+
     /// Completes when the request has its place in the order of the shard `to`. Its response is
     /// discarded.
     pub(super) async fn tell(&self, to: ShardId, request: impl Request<E>) {

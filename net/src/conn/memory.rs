@@ -150,6 +150,16 @@ impl Shared {
         !self.closing.get()
     }
 
+    /// Counts a response that may have to wait for earlier ones. Returns the bytes that it counted.
+    pub(super) fn count_waiting_response(&self, bytes: usize) -> usize {
+        if self.closing.get() {
+            return 0;
+        }
+        self.queued.set(self.queued.bytes() + bytes, &self.connections.queued_bytes);
+        self.connections.limit_queued();
+        bytes
+    }
+
     /// A request of so many bytes of memory is answered.
     pub(super) fn answered(&self, bytes: usize) {
         self.open.set(self.open.get() - 1);

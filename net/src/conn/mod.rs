@@ -1,17 +1,20 @@
 //! One connection: bytes in, frames cut, requests run, answers out in request order.
 //!
 //! Owns the order of a connection: Produce takes its place in each log as it arrives and may wait
-//! for the disk while later ones arrive; everything else runs in turn; only a waiting Fetch lets
-//! later requests start. Knows neither files nor partitions. Whatever a client sends, the worst
-//! that happens is that its own connection closes.
+//! for the disk while later ones arrive. Requests to coordinators do the same among themselves
+//! (`overlap`), and everything else runs in turn. A Fetch stops waiting when another response is
+//! due (`held_fetch`). Knows neither files nor partitions. Whatever a client sends, the worst that
+//! happens is that its own connection closes.
 
 mod admission;
 mod budget;
 mod controller;
 mod counts;
 mod frames;
+mod held_fetch;
 mod login;
 mod memory;
+mod overlap;
 mod overload;
 mod probe;
 mod receive;
@@ -50,6 +53,7 @@ use self::{
     counts::Place,
     frames::Frames,
     memory::MemoryUse,
+    overlap::Overlapping,
     probe::Probe,
     receive::receive,
     slow_client::RequestRate,
@@ -74,6 +78,8 @@ enum Work {
     Mirror(produce::mirrored::Started),
     /// Still to be run; the frame is a copy outside the receive buffers.
     Run(Chain),
+    /// Running in a task of its own.
+    Overlapping(Overlapping),
 }
 
 /// Work in its place in the connection's order.
@@ -106,6 +112,10 @@ struct Shared {
     done: Signal,
     /// Requests read and not yet answered.
     open: Cell<usize>,
+    /// Those of them that are [`Work::Overlapping`].
+    overlapping: Cell<usize>,
+    /// When its consumer last validated a position, on the monotonic clock.
+    validated_ns: Cell<Option<u64>>,
     /// Set by the reader at the end of input and by the writer when sending failed.
     closing: Cell<bool>,
     /// Fired together with `closing`.
@@ -209,6 +219,8 @@ pub struct Connections {
     unsent_own_bytes: Cell<usize>,
     /// Readers that wait.
     waiting: Cell<usize>,
+    /// Fetches that are running.
+    held_fetches: Cell<usize>,
 }
 
 impl Connections {
@@ -254,6 +266,7 @@ impl Connections {
             unsent_bytes: Cell::new(0),
             unsent_own_bytes: Cell::new(0),
             waiting: Cell::new(0),
+            held_fetches: Cell::new(0),
         })
     }
 
@@ -308,6 +321,8 @@ impl Shared {
             came: Signal::default(),
             done: Signal::default(),
             open: Cell::new(0),
+            overlapping: Cell::new(0),
+            validated_ns: Cell::new(None),
             closing: Cell::new(false),
             closed: Signal::default(),
             nudge: Signal::default(),
@@ -347,6 +362,8 @@ pub async fn serve(connections: Rc<Connections>, arrival: Arrival) {
     connections.broker.shard.env().spawn(writer::run(shared.clone()));
     read(&shared).await;
     shared.release_request();
+    // A client that has only sent its last request still gets the responses.
+    overlap::answered(&shared).await;
     shared.close();
 }
 
@@ -402,10 +419,15 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
     let started = pause_reading(shared, frames, pin!(start(shared, frame))).await;
     shared.release_request();
     let Some((kind, queued)) = started else { return false };
+    let overlaps = matches!(queued.work, Work::Overlapping(_));
     if !shared.enqueue(queued) {
         return false;
     }
+    if overlaps {
+        pause_reading(shared, frames, overlap::placed(shared)).await;
+    }
     let may_pipeline = match kind {
+        _ if overlaps => !shared.connections.is_queue_short(),
         handler::Kind::Produce => !shared.connections.is_queue_short(),
         handler::Kind::Fetch | handler::Kind::Member => {
             frame_bytes <= limits::WAITING_REQUEST_BYTES
@@ -418,7 +440,7 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
 }
 
 /// Hands a Produce request to its partitions, or prepares any other request for the queue.
-async fn start(shared: &Shared, mut frame: Chain) -> Option<(handler::Kind, Queued)> {
+async fn start(shared: &Rc<Shared>, mut frame: Chain) -> Option<(handler::Kind, Queued)> {
     let (broker, peer) = (&shared.broker, &shared.peer);
     let (row, header) = header_of(shared, &frame)?;
     let (api, frame_bytes, received_ns) = (header.key, frame.len(), shared.heard_ns.get());
@@ -433,6 +455,7 @@ async fn start(shared: &Shared, mut frame: Chain) -> Option<(handler::Kind, Queu
     let keeps = |bytes| shared.takes(bytes);
     let (bytes, work) = match row.kind {
         handler::Kind::Produce if api.is_mirror_request(header.version) => {
+            await_overlapping(shared, &mut frame).await;
             let admitted = admission::admit(shared, &mut frame).await;
             let mut started =
                 Box::pin(produce::mirrored::start(broker, peer, frame, keeps)).await?;
@@ -442,6 +465,7 @@ async fn start(shared: &Shared, mut frame: Chain) -> Option<(handler::Kind, Queu
         // What was sent before it is answered, or waits as it may: a Produce or a Fetch.
         handler::Kind::Produce => {
             let quota = QuotaCharge::of_header(broker, peer, &header);
+            await_overlapping(shared, &mut frame).await;
             let admitted = admission::admit(shared, &mut frame).await;
             if shared.closing.get()
                 || (shared.probe.take_due() && Box::pin(probe::has_left(shared, &frame)).await)
@@ -467,10 +491,25 @@ async fn start(shared: &Shared, mut frame: Chain) -> Option<(handler::Kind, Queu
             if row.kind != handler::Kind::Plain {
                 peer.is_crowding.set(is_large && shared.connections.is_queue_crowded());
             }
-            (bytes, Work::Run(copy))
+            match overlap::is_possible(shared, api, frame_bytes) {
+                true => (bytes, Work::Overlapping(overlap::start(shared, api, copy))),
+                false => (bytes, Work::Run(copy)),
+            }
         }
     };
     Some((row.kind, Queued { work, bytes, api, received_ns }))
+}
+
+/// Lets a Produce request wait for the requests to coordinators before it, such as the one that
+/// adds its partition to a transaction. It holds no receive buffers meanwhile.
+async fn await_overlapping(shared: &Rc<Shared>, frame: &mut Chain) {
+    if shared.overlapping.get() > 0 {
+        let waiting = async {
+            *frame = produce::moved_out(shared.broker.shard.env(), std::mem::take(frame)).await;
+            overlap::answered(shared).await;
+        };
+        Box::pin(waiting).await;
+    }
 }
 
 /// The header of a request and the row of its API. A request without them is logged.

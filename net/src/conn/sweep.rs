@@ -7,7 +7,7 @@ use std::{rc::Rc, time::Duration};
 
 use millrace_engine::io::Clock;
 
-use super::{Connections, Shared};
+use super::{Connections, Shared, held_fetch};
 use crate::limits;
 
 /// Looks at the connections for as long as the shard lives; at a stop it wakes them all.
@@ -16,7 +16,12 @@ pub async fn run(connections: Rc<Connections>) {
 }
 
 /// Also calls `each_round` with the monotonic time, which saves an idle shard a second timer.
-pub(crate) async fn run_with(connections: Rc<Connections>, mut each_round: impl FnMut(u64)) {
+pub(crate) async fn run_with(connections: Rc<Connections>, each_round: impl FnMut(u64)) {
+    let leaderships = held_fetch::follow_leaderships(&connections);
+    millrace_engine::io::race(run_rounds(&connections, each_round), leaderships).await;
+}
+
+async fn run_rounds(connections: &Connections, mut each_round: impl FnMut(u64)) {
     let shard = &connections.broker.shard;
     let idle_rounds = rounds_per_idle_sweep(connections.broker.settings.idle_timeout);
     for round in 0_u128.. {
@@ -26,7 +31,7 @@ pub(crate) async fn run_with(connections: Rc<Connections>, mut each_round: impl 
         // Who holds nothing can only idle too long.
         let all_idle = connections.holds_nothing() && !shard.is_stopping();
         if !all_idle || round.is_multiple_of(idle_rounds) {
-            sweep(&connections);
+            sweep(connections);
         }
         if shard.is_stopping() && connections.count() == 0 {
             return;

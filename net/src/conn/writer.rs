@@ -1,16 +1,16 @@
 //! Answers in request order: the writing half of a connection.
 
-use std::rc::Rc;
+use std::{pin::pin, rc::Rc};
 
 use millrace_engine::io::{Clock, buf::Chain, race};
 
-use super::{Queued, Shared, Work};
+use super::{Queued, Shared, Work, held_fetch};
 use crate::{handler, limits, wire::ApiId};
 
 /// Takes the connection's work in order, waits for each answer and sends it.
 pub(super) async fn run(shared: Rc<Shared>) {
-    while let Some(Queued { work, bytes, api, received_ns }) = next(&shared).await {
-        let answered = answer(&shared, api, work).await;
+    while let Some(Queued { work, mut bytes, api, received_ns }) = next(&shared).await {
+        let answered = answer(&shared, api, work, &mut bytes).await;
         shared.answered(bytes);
         let sent = match answered {
             Some(Some(answer)) => send(&shared, api, answer).await,
@@ -45,8 +45,14 @@ async fn next(shared: &Rc<Shared>) -> Option<Queued> {
     }
 }
 
-/// The answer of one request: `None` closes the connection, `Some(None)` sends nothing.
-async fn answer(shared: &Rc<Shared>, api: ApiId, work: Work) -> Option<Option<Chain>> {
+/// The answer of one request: `None` closes the connection, `Some(None)` sends nothing. What was
+/// counted for the response is added to `bytes`.
+async fn answer(
+    shared: &Rc<Shared>,
+    api: ApiId,
+    work: Work,
+    bytes: &mut usize,
+) -> Option<Option<Chain>> {
     match work {
         Work::Produce(started) => {
             started.finish(&shared.broker, &shared.peer, &shared.produce_timeout).await
@@ -54,17 +60,33 @@ async fn answer(shared: &Rc<Shared>, api: ApiId, work: Work) -> Option<Option<Ch
         Work::Mirror(started) => {
             Box::pin(started.finish(&shared.broker, &shared.produce_timeout)).await.map(Some)
         }
+        Work::Run(frame) if matches!(api, ApiId::Fetch | ApiId::ShareFetch) => {
+            held_fetch::run(shared, pin!(run_request(shared, api, &frame))).await.map(Some)
+        }
         Work::Run(frame) => {
-            let throttle = &shared.peer.throttle;
-            race(throttle.until_answered(&shared.broker), shared.closed.wait()).await;
-            // The SASL session may have ended while the request was queued.
-            if !shared.peer.admits(api, shared.broker.shard.env()) {
-                return None;
+            if api == ApiId::OffsetForLeaderEpoch {
+                shared.validated_ns.set(Some(shared.broker.shard.env().monotonic_ns()));
             }
-            let run = handler::run(&shared.broker, &shared.peer, &frame, &shared.closed);
-            run.await.map(Some)
+            run_request(shared, api, &frame).await.map(Some)
+        }
+        Work::Overlapping(task) => {
+            let (response, counted_bytes) = task.wait().await.pop().flatten().unwrap_or_default();
+            shared.overlapping.update(|count| count - 1);
+            *bytes += counted_bytes;
+            response.map(Some)
         }
     }
+}
+
+/// Runs a request other than Produce. `None` closes the connection.
+pub(super) async fn run_request(shared: &Shared, api: ApiId, frame: &Chain) -> Option<Chain> {
+    let throttle = &shared.peer.throttle;
+    race(throttle.until_answered(&shared.broker), shared.closed.wait()).await;
+    // The SASL session may have ended while the request was queued.
+    if !shared.peer.admits(api, shared.broker.shard.env()) {
+        return None;
+    }
+    handler::run(&shared.broker, &shared.peer, frame, &shared.closed).await
 }
 
 /// Sends an answer piece by piece, and lets go of each that the client has taken.

@@ -48,6 +48,7 @@ pub(crate) use self::{
         response_budgets::{ReadSpeed, ResponseBudgets},
         semaphore::Permit,
     },
+    table::overlaps,
 };
 use crate::wire::{ApiHeader, ApiId, Cursor};
 

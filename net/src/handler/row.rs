@@ -28,7 +28,7 @@ pub enum Kind {
     /// May wait for the other members of a group, and for longer than its client is there: what
     /// comes behind is read meanwhile, so that the end of the connection is seen.
     Member,
-    /// Answered before the next request starts.
+    /// Answered before the next request starts, unless both only wait for a coordinator's log.
     Plain,
 }
 
@@ -125,7 +125,7 @@ pub(super) async fn waiting_call<'a, Q, A, R, F>(
     call: Call<'a>,
     factor: usize,
     ask: impl FnOnce(&Call<'a>, Q) -> A,
-    handler: impl FnOnce(&'a Broker, A) -> F,
+    handler: impl FnOnce(&'a Broker, &'a Peer, A) -> F,
 ) -> Option<Chain>
 where
     Q: Owned + Rule<R>,
@@ -139,7 +139,7 @@ where
             Err(denial) => return encode(&call, *denial),
         }
     };
-    let response = handler(call.broker, asked).await;
+    let response = handler(call.broker, call.peer, asked).await;
     encode(&call, admitted.complete(&call, response))
 }
 

@@ -46,8 +46,8 @@ macro_rules! offsets_row {
             decoded_factor: $factor,
             run: |call| {
                 let writer = api::groups::OffsetWriter::of(call.header.client_id.as_deref());
-                Box::pin(typed_call(call, $factor, move |broker, _, version, request| {
-                    $handler(broker, writer, version, request)
+                Box::pin(typed_call(call, $factor, move |broker, peer, version, request| {
+                    $handler(broker, peer, writer, version, request)
                 }))
             },
         }
@@ -123,7 +123,9 @@ macro_rules! waiting_row {
             // What the coordinator is asked is a copy of it.
             memory_factor: 2,
             decoded_factor: $factor,
-            run: |call| Box::pin(waiting_call(call, $factor, $ask, $handler)),
+            run: |call| {
+                Box::pin(waiting_call(call, $factor, $ask, |broker, _, it| $handler(broker, it)))
+            },
         }
     };
 }
@@ -459,6 +461,27 @@ pub const ROWS: &[Row<ApiId>] = &[
         api::groups::delete_share_group_offsets
     ),
 ];
+
+/// Whether the next such request of a connection may start while this one waits for a coordinator's
+/// log. Its handler fires `RequestOrder::placed` when nothing can overtake it any more.
+pub(crate) fn overlaps(api: ApiId) -> bool {
+    matches!(
+        api,
+        ApiId::OffsetCommit
+            | ApiId::OffsetDelete
+            | ApiId::TxnOffsetCommit
+            | ApiId::Heartbeat
+            | ApiId::ConsumerGroupHeartbeat
+            | ApiId::ShareGroupHeartbeat
+            | ApiId::StreamsGroupHeartbeat
+            | ApiId::LeaveGroup
+            | ApiId::ShareAcknowledge
+            | ApiId::InitProducerId
+            | ApiId::AddPartitionsToTxn
+            | ApiId::AddOffsetsToTxn
+            | ApiId::EndTxn
+    )
+}
 
 // Every decoded request fits beside others.
 const _: () = {

@@ -110,7 +110,7 @@ impl Session {
     }
 }
 
-/// The sessions of one connection. Its requests run in turn, and each takes its session out.
+/// The sessions of one connection. Its requests start in turn, and each takes its session out.
 #[derive(Default)]
 pub(crate) struct ShareSessions {
     sessions: RefCell<BTreeMap<Member, Session>>,

@@ -27,6 +27,8 @@ use millrace_net::{
 
 use crate::{
     admin::creatable,
+    groups::joining,
+    internal_topics::find,
     produce::batch_with,
     rig::{BY_NAME, Connection, Rig, batch_of},
     speed::TIMEOUT,
@@ -60,11 +62,15 @@ fn large_request() -> MetadataRequest {
     request
 }
 
-/// Behind a Fetch that waits, a whole request was counted by no bound: each connection kept 8 MiB
+/// Behind a request that waits, a whole request was counted by no bound: each connection kept 8 MiB
 /// for as long as it liked.
 #[test]
-fn large_requests_behind_a_waiting_fetch_are_bounded_and_harm_no_small_one() {
-    let rig = Rig::start();
+fn large_requests_behind_a_waiting_one_are_bounded_and_harm_no_small_one() {
+    let rig = Rig::start_with(&["group.initial.rebalance.delay.ms=600000"]);
+    assert_eq!(find(&rig.connect(), 6, 0, &["any"])[0].0, 0);
+    // A Fetch would stop waiting for the request behind it.
+    let mut join = joining("any", "");
+    join.rebalance_timeout_ms = 600_000;
     let most = SHARDS * QUEUED_BYTES_PER_SHARD / LARGE_BYTES;
     let small: Vec<Connection> = (0..8).map(|_| rig.connect()).collect();
     small.iter().for_each(wait_for_a_record);
@@ -72,7 +78,7 @@ fn large_requests_behind_a_waiting_fetch_are_bounded_and_harm_no_small_one() {
     let mut open = Vec::new();
     for _ in 0..most + 30 {
         let connection = rig.connect();
-        wait_for_a_record(&connection);
+        connection.send(3, &join);
         connection.send(9, &request);
         open.push(connection);
     }

@@ -6,6 +6,7 @@ mod groups;
 mod growth;
 mod long_listings;
 mod native_groups;
+mod planned_changes;
 mod queue_kills;
 mod replaced_coordinators;
 mod share_delivery;

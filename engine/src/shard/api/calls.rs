@@ -1,9 +1,11 @@
 //! Partition requests with a fixed-size response, off the hot path: offset lookups by position or
 //! time, leader epoch ends, DeleteRecords, and moves between log directories.
 
+use super::handovers::Handovers;
 pub use crate::shard::messaging::frame::CallCode as Call;
 use crate::{
     io::Env,
+    limits::{DRAIN_POLL, DRAIN_WAIT},
     shard::{
         Shard,
         failure::Failure,
@@ -123,6 +125,13 @@ impl<E: Env> Request<E> for PartitionCall {
         }
         let found = shard.find(partition).ok_or_else(|| shard.absence(partition))?;
         refresh_role(&shard, &found);
+        // The followers of a new leader report within a round trip, and a client backs off longer.
+        while !matches!(call, Call::Earliest | Call::EpochEnd | Call::DeleteRecords)
+            && !found.knows_high_watermark()
+            && Handovers::of(&shard).since_gain().is_some_and(|it| it < DRAIN_WAIT)
+        {
+            shard.env().sleep(DRAIN_POLL).await;
+        }
         found.serve_call(call, argument, replica).await
     }
 }

@@ -1,6 +1,7 @@
 //! What every part of a shard needs: its clock, buffers, disks, metadata and postbox.
 
 pub(super) mod at_start;
+pub(super) mod handovers;
 pub(super) mod log_directory;
 
 use std::{
@@ -10,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use self::{at_start::AtStart, log_directory::LogDirectory};
+use self::{at_start::AtStart, handovers::HandoverState, log_directory::LogDirectory};
 use crate::{
     config::ExpiryFloor,
     io::{
@@ -37,6 +38,7 @@ pub(super) struct Context<E: Env> {
     activity: Cell<Activity>,
     rates: NodeRates,
     expiry_floor: Cell<ExpiryFloor>,
+    handovers: HandoverState,
 }
 
 impl<E: Env> Context<E> {
@@ -64,6 +66,7 @@ impl<E: Env> Context<E> {
             activity,
             rates,
             expiry_floor,
+            handovers: HandoverState::default(),
         }
     }
 
@@ -130,7 +133,15 @@ impl<E: Env> Context<E> {
     /// Replaces the metadata, and returns the previous image.
     pub(super) fn replace_image(&self, image: Arc<Image>) -> Arc<Image> {
         assert!(image.version() >= self.image().version(), "images are applied in their order");
-        self.image.replace(image)
+        let before = self.image.replace(image);
+        if before.is_replicated() {
+            self.handovers.note_image(&before, &self.image(), self.env.monotonic_ns());
+        }
+        before
+    }
+
+    pub(super) fn handovers(&self) -> &HandoverState {
+        &self.handovers
     }
 
     /// The signal that fires when the shard begins to stop. It is never rearmed.

@@ -41,6 +41,8 @@ pub(super) async fn load<E: Env, S: Replay>(
     mut loaded: S,
 ) -> Result<S> {
     let mut next = Offset(0);
+    // A new leader's log is committed after one round trip, so the first pauses are short.
+    let mut pause_ms = 1;
     loop {
         let found = shard.find(partition).filter(|it| it.leads() && !shard.is_stopping());
         let found = found.ok_or_else(|| {
@@ -61,7 +63,10 @@ pub(super) async fn load<E: Env, S: Replay>(
         match batches? {
             Some(batches) if batches.is_empty() => next = up_to,
             Some(batches) => next = replay(shard.env(), &mut loaded, &batches).await?,
-            None => shard.env().sleep(Duration::from_millis(GROUP_LOAD_PAUSE_MS)).await,
+            None => {
+                shard.env().sleep(Duration::from_millis(pause_ms)).await;
+                pause_ms = (pause_ms + 1).min(GROUP_LOAD_PAUSE_MS);
+            }
         }
         shard.env().yield_now().await;
     }

@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     io::Env,
+    planted::{AnyBug, is_planted},
     shard::{Shard, messaging::wake_up::WaitState, requests::Request, routing::Router},
     share::{Acknowledgement, Acquisition, SessionId},
     types::TopicPartition,
@@ -74,11 +75,16 @@ pub(super) struct Acknowledge(
 impl<E: Env> Request<E> for Acknowledge {
     type Response = Result<(), DeliveryError>;
 
-    async fn serve(self, shard: Shard<E>) -> Self::Response {
+    /// They take effect at once, so that those of one session keep their order.
+    fn serve(self, shard: Shard<E>) -> impl Future<Output = Self::Response> + 'static {
         let Self(key, session, acknowledgements) = self;
-        match attached(&shard, &key, session) {
+        let changed = match attached(&shard, &key, session) {
             Err(DeliveryError::Fenced) => Err(DeliveryError::NotLocked),
-            share => share?.acknowledge(session, acknowledgements).await,
+            share => share.and_then(|it| it.acknowledge(session, acknowledgements).map(|()| it)),
+        };
+        async move {
+            let share = changed?;
+            if is_planted(AnyBug::AcknowledgeBeforeSave) { Ok(()) } else { share.saved().await }
         }
     }
 }

@@ -45,6 +45,7 @@ pub struct ShareSession<E: Env> {
     state: Arc<WaitState>,
     interests: Interests,
     budget: Rc<ResponseBudget>,
+    wait_end: Rc<Signal>,
     fetches: usize,
     /// When its partitions last had to attach again, on the monotonic clock.
     checked_at: Duration,
@@ -68,6 +69,7 @@ impl<E: Env> ShareSession<E> {
             state: Arc::default(),
             interests: Interests::default(),
             budget: ResponseBudget::new(usize::MAX),
+            wait_end: Rc::default(),
             fetches: 0,
         }
     }
@@ -84,6 +86,11 @@ impl<E: Env> ShareSession<E> {
     /// Makes further fetches return less, or wait, while `budget` is short.
     pub fn set_budget(&mut self, budget: Rc<ResponseBudget>) {
         self.budget = budget;
+    }
+
+    /// While `signal` is fired, a fetch acts as if its time were up.
+    pub fn end_waits_with(&mut self, signal: Rc<Signal>) {
+        self.wait_end = signal;
     }
 
     /// The current settings of its group.
@@ -116,9 +123,20 @@ impl<E: Env> ShareSession<E> {
         partition: TopicPartition,
         acknowledgements: Vec<Acknowledgement>,
     ) -> Result<(), DeliveryError> {
+        self.begin_acknowledge(partition, acknowledgements).await.await
+    }
+
+    /// As [`ShareSession::acknowledge`], in two steps. This completes when the session's later
+    /// requests cannot overtake the acknowledgements, and the returned future when those are
+    /// durable.
+    pub async fn begin_acknowledge(
+        &self,
+        partition: TopicPartition,
+        acknowledgements: Vec<Acknowledgement>,
+    ) -> impl Future<Output = Result<(), DeliveryError>> + use<E> {
         let request = Acknowledge((partition, self.group.clone()), self.id, acknowledgements);
-        let response = self.router.ask(self.router.owner(partition), request).await;
-        response.unwrap_or(Err(DeliveryError::NOT_LEADER))
+        let response = self.router.begin(self.router.owner(partition), request).await;
+        async move { response.await.unwrap_or(Err(DeliveryError::NOT_LEADER)) }
     }
 
     /// Locks records of the `wanted` partitions, and waits up to `wait` for the first. Returns the
@@ -162,7 +180,9 @@ impl<E: Env> ShareSession<E> {
             self.woken.rearm();
             self.state.begin_round();
             let mut results = self.attach().await;
-            let waits = now() < until && !results.iter().any(|it| ends_wait(&it.1));
+            let waits = now() < until
+                && !self.wait_end.is_fired()
+                && !results.iter().any(|it| ends_wait(&it.1));
             let (visits, mut left_out) = (self.visits(self.interests.due(first)), Vec::new());
             if !waits || self.has_bytes(&visits, limits.min_bytes).await {
                 let mut reservation = self.budget.try_reserve(limits.max_bytes, 0);
@@ -192,7 +212,7 @@ impl<E: Env> ShareSession<E> {
             let pause = if retries { left.min(SHARE_RETRY_PAUSE) } else { left };
             if self.state.begin_sleep(intent) {
                 has_slept = true;
-                race(self.woken.wait(), env.sleep(pause)).await;
+                race(race(self.woken.wait(), self.wait_end.wait()), env.sleep(pause)).await;
             }
         }
     }

@@ -22,7 +22,13 @@ use std::{
 };
 
 use self::logic::{GroupDriver, Groups, Input};
-use super::{Shard, coordinator::Driver, failure::Failure, requests::Request, sync::join::Join};
+use super::{
+    Shard,
+    coordinator::Driver,
+    failure::Failure,
+    requests::{Request, ask_in_order},
+    sync::{join::Join, signal::Signal},
+};
 use crate::{
     batch::Marker,
     config::StateLimits,
@@ -188,6 +194,35 @@ impl<E: Env, R: GroupRequest> Request<E> for Typed<R> {
     }
 }
 
+/// As [`Shard::call_group`], and fires `placed` when the call has its place in the order.
+pub(super) async fn call<E: Env>(
+    shard: &Shard<E>,
+    coordinator: TopicPartition,
+    call: Call,
+    placed: &Signal,
+) -> Outcome {
+    if let Some(text) = expression_of(&call) {
+        shard.env().run_long(move || check_expression(&text)).await?;
+    }
+    shard.inner.context.handovers().await_incoming(coordinator).await;
+    let (owner, request) = (shard.owner(coordinator), GroupCall(coordinator, call));
+    let outcome = ask_in_order(shard, owner, request, placed).await;
+    outcome.flatten().unwrap_or(Err(Refusal::NotCoordinator))
+}
+
+/// The same for [`Shard::ask_groups_of`].
+pub(super) async fn ask<E: Env, R: GroupRequest>(
+    shard: &Shard<E>,
+    coordinator: TopicPartition,
+    request: R,
+    placed: &Signal,
+) -> Result<R::Response, Refusal> {
+    shard.inner.context.handovers().await_incoming(coordinator).await;
+    let (owner, request) = (shard.owner(coordinator), Typed(coordinator, request));
+    let outcome = ask_in_order(shard, owner, request, placed).await;
+    outcome.flatten().unwrap_or(Err(Refusal::NotCoordinator))
+}
+
 impl<E: Env> Shard<E> {
     fn pass_to_groups(&self, partition: TopicPartition, input: Input) -> Join<Outcome> {
         assert_eq!(self.owner(partition), self.id(), "a call comes to the coordinator's shard");
@@ -226,8 +261,7 @@ impl<E: Env> Shard<E> {
         coordinator: TopicPartition,
         request: R,
     ) -> Result<R::Response, Refusal> {
-        let outcome = self.ask(self.owner(coordinator), Typed(coordinator, request)).await;
-        outcome.flatten().unwrap_or(Err(Refusal::NotCoordinator))
+        ask(self, coordinator, request, &Signal::default()).await
     }
 
     /// The partition of `__consumer_offsets` that coordinates `group`; `None` where the topic does
@@ -245,11 +279,7 @@ impl<E: Env> Shard<E> {
     /// pattern, `NotCoordinator` if this node does not have it or the shard stops, `Unavailable`
     /// while its log is being loaded, and `Unreadable` if that fails.
     pub async fn call_group(&self, coordinator: TopicPartition, call: Call) -> Outcome {
-        if let Some(text) = expression_of(&call) {
-            self.env().run_long(move || check_expression(&text)).await?;
-        }
-        let outcome = self.ask(self.owner(coordinator), GroupCall(coordinator, call)).await;
-        outcome.flatten().unwrap_or(Err(Refusal::NotCoordinator))
+        self::call(self, coordinator, call, &Signal::default()).await
     }
 
     fn report_rebalance(&self, Rebalance { group, generation, members }: &Rebalance) {

@@ -1,8 +1,9 @@
 //! Pauses the appends of leaders whose epochs are about to end, and tells the control thread when
-//! all earlier appends are committed.
+//! all earlier appends are committed. The same request announces the change to the other brokers.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use super::announcements;
 use crate::{
     io::{Env, oneshot},
     limits::{DRAIN_PAUSE_NS, DRAIN_POLL, REPLICAS_PER_TURN},
@@ -60,16 +61,20 @@ impl Drains {
 pub(in crate::shard) async fn run<E: Env>(shard: Shard<E>) {
     loop {
         let (epochs, done) = shard.replicator().vitals.drains().next().await;
+        announcements::expect(&shard, epochs.iter().map(ending));
         drain(&shard, &epochs, &done).await;
     }
+}
+
+fn ending(it: &Leadership) -> (TopicPartition, LeaderEpoch) {
+    let (topic, partition) = (TopicId(it.topic), PartitionIndex(it.partition));
+    (TopicPartition { topic, partition }, LeaderEpoch(it.leader_epoch))
 }
 
 async fn drain<E: Env>(shard: &Shard<E>, epochs: &[Leadership], done: &oneshot::Sender<()>) {
     let (env, mut draining) = (shard.env(), Vec::new());
     for some in epochs.chunks(REPLICAS_PER_TURN).take_while(|_| done.is_awaited()) {
-        for it in some {
-            let (topic, partition) = (TopicId(it.topic), PartitionIndex(it.partition));
-            let (id, epoch) = (TopicPartition { topic, partition }, LeaderEpoch(it.leader_epoch));
+        for (id, epoch) in some.iter().map(ending) {
             if let Some(leader) = shard.find(id).filter(|it| it.led_epoch() == Some(epoch)) {
                 leader.hold_appends(env.monotonic_ns() + DRAIN_PAUSE_NS);
                 draining.push(leader);

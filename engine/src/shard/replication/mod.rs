@@ -24,6 +24,7 @@
 //! The decisions are in `crate::replica`. Roles change as soon as an image arrives, ahead of the
 //! queue that opens and deletes partitions, because that queue waits for disks.
 
+mod announcements;
 mod calls;
 mod copy_limits;
 mod downstream;

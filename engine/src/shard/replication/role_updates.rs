@@ -45,6 +45,11 @@ pub(super) fn update_roles<E: Env>(shard: &Shard<E>, before: &Image, image: &Ima
     shard.admit_waiting_followers();
 }
 
+/// Whether some replicas still await their turn.
+pub(super) fn are_pending<E: Env>(shard: &Shard<E>) -> bool {
+    !shard.replicator().role_updates.0.borrow().is_empty()
+}
+
 /// Gives a replica its new role now, if it may still await its turn.
 pub(in crate::shard) fn refresh_role<E: Env>(shard: &Shard<E>, partition: &Rc<Partition<E>>) {
     let replicator = shard.inner.replicator.get();

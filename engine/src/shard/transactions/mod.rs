@@ -24,9 +24,12 @@ use std::{
 
 use self::{
     logic::{TransactionDriver, Transactions},
-    serve::{Abort, CommitInTransaction, TransactionCall},
+    serve::{Abort, TransactionCall, VerifyOffsets},
 };
-use super::{Shard, coordinator::Driver, failure::Failure, values::produce::Claim};
+use super::{
+    Shard, coordinator::Driver, failure::Failure, groups::GroupCall, requests::ask_in_order,
+    sync::signal::Signal, values::produce::Claim,
+};
 use crate::{
     config::StateLimits,
     group::{self, call::CommitOffsets, partition_of},
@@ -103,6 +106,22 @@ impl<E: Env> Coordinators<E> {
     }
 }
 
+/// As [`Shard::commit_in_transaction`], and fires `placed` when the offsets have their place in the
+/// coordinator's order. That is after the verification, which a later commit need not wait for.
+pub(super) async fn commit_offsets<E: Env>(
+    shard: &Shard<E>,
+    partition: TopicPartition,
+    (producer, claim): (ProducerIdAndEpoch, Claim),
+    offsets: CommitOffsets,
+    placed: &Signal,
+) -> Result<group::call::Outcome, Failure> {
+    shard.inner.context.handovers().await_incoming(partition).await;
+    let (owner, request) = (shard.owner(partition), VerifyOffsets { partition, producer, claim });
+    shard.ask(owner, request).await.ok_or(Failure::NotOwner)??;
+    let call = GroupCall(partition, group::call::Call::CommitInTransaction(producer, offsets));
+    ask_in_order(shard, owner, call, placed).await.flatten().ok_or(Failure::NotOwner)
+}
+
 impl<E: Env> Shard<E> {
     pub(super) fn begin_transactions(&self, topic: &Topic, partition: TopicPartition) {
         if &*topic.name == TRANSACTION_STATE_TOPIC {
@@ -129,6 +148,7 @@ impl<E: Env> Shard<E> {
     /// # Errors
     /// The coordinator's refusal.
     pub async fn call_transactions(&self, coordinator: TopicPartition, call: Call) -> Outcome {
+        self.inner.context.handovers().await_incoming(coordinator).await;
         let outcome = self.ask(self.owner(coordinator), TransactionCall(coordinator, call)).await;
         outcome.unwrap_or(Err(Refusal::NotCoordinator))
     }
@@ -144,8 +164,7 @@ impl<E: Env> Shard<E> {
         claim: Claim,
         offsets: CommitOffsets,
     ) -> Result<group::call::Outcome, Failure> {
-        let request = CommitInTransaction { partition: coordinator, producer, claim, offsets };
-        self.ask(self.owner(coordinator), request).await.unwrap_or(Err(Failure::NotOwner))
+        commit_offsets(self, coordinator, (producer, claim), offsets, &Signal::default()).await
     }
 
     /// Aborts the transaction of `producer` in one partition that this node leads, without its

@@ -3,12 +3,10 @@
 use super::{logic::TransactionDriver, peer::PeerRequest};
 use crate::{
     batch::{EndMarker, Marker},
-    group::{self, call::CommitOffsets},
     io::Env,
     shard::{
         Shard,
         failure::Failure,
-        groups::GroupCall,
         partition::{Partition, reply::ProduceReply},
         requests::Request,
         sync::join::Join,
@@ -43,24 +41,22 @@ impl<E: Env> Request<E> for ToLeader {
     }
 }
 
-/// TxnOffsetCommit, to the group coordinator of `partition`.
-pub(super) struct CommitInTransaction {
+/// Gets the permit for a TxnOffsetCommit to the group coordinator of `partition`. That coordinator
+/// checks the permit again when it takes the offsets.
+pub(super) struct VerifyOffsets {
     pub(super) partition: TopicPartition,
     pub(super) producer: ProducerIdAndEpoch,
     pub(super) claim: Claim,
-    pub(super) offsets: CommitOffsets,
 }
 
-impl<E: Env> Request<E> for CommitInTransaction {
-    type Response = Result<group::call::Outcome, Failure>;
+impl<E: Env> Request<E> for VerifyOffsets {
+    type Response = Result<(), Failure>;
 
     async fn serve(self, shard: Shard<E>) -> Self::Response {
-        let Self { partition, producer, claim, offsets } = self;
+        let Self { partition, producer, claim } = self;
         assert_eq!(shard.owner(partition), shard.id(), "a request comes to the partition's shard");
         let found = shard.find(partition).filter(|it| it.leads()).ok_or(Failure::NotOwner)?;
-        found.verify(producer, &claim).await?;
-        let call = group::call::Call::CommitInTransaction(producer, offsets);
-        GroupCall(partition, call).serve(shard).await.ok_or(Failure::NotOwner)
+        found.verify(producer, &claim).await
     }
 }
 

@@ -4,10 +4,10 @@
 //! The API must be offered from version 0: librdkafka takes that as the sign that a broker supports
 //! LZ4, and otherwise sends such batches uncompressed.
 
-use millrace_engine::{group::OFFSETS_TOPIC, txn::TRANSACTION_STATE_TOPIC};
+use millrace_engine::{group::OFFSETS_TOPIC, txn::TRANSACTION_STATE_TOPIC, types::TopicPartition};
 
 use crate::{
-    handler::shared::{Broker, Peer, filled},
+    handler::shared::{Broker, Peer, filled, handovers::await_handover},
     wire::{
         ErrorCode,
         typed::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse},
@@ -40,6 +40,12 @@ pub(in crate::handler) async fn find_coordinator(
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
     broker.wait_for_election().await;
+    if !broker.handovers().is_calm() {
+        let keys = request.coordinator_keys.iter().chain([&request.key]);
+        let handover = (keys.filter_map(|key| partition_of(broker, request.key_type, key)))
+            .find_map(|partition| broker.handovers().of_partition(partition));
+        await_handover(handover).await;
+    }
     let ready = prepare(broker, request.key_type).await.map(|()| request.key_type);
     if version < MANY_KEYS_SINCE {
         let answer = answer(broker, peer, ready, &request.key);
@@ -79,13 +85,18 @@ async fn prepare(broker: &Broker, key_type: i8) -> Result<(), Missing> {
     Ok(())
 }
 
+/// The partition whose leader coordinates `key`.
+fn partition_of(broker: &Broker, key_type: i8, key: &str) -> Option<TopicPartition> {
+    match key_type {
+        GROUP => broker.shard.coordinator_of(key),
+        _ => broker.shard.transaction_coordinator_of(key),
+    }
+}
+
 /// The node of the shard that coordinates `key`. `ready` is its type, if that has coordinators.
 fn answer(broker: &Broker, peer: &Peer, ready: Result<i8, Missing>, key: &str) -> Coordinator {
     let coordinator = |key_type| {
-        let partition = match key_type {
-            GROUP => broker.shard.coordinator_of(key),
-            _ => broker.shard.transaction_coordinator_of(key),
-        };
+        let partition = partition_of(broker, key_type, key);
         let (image, partition) = (broker.image(), partition.ok_or(NOT_READY)?);
         let topic = image.topic_by_id(partition.topic).ok_or(NOT_READY)?;
         let state = topic.partition(partition.partition).ok_or(NOT_READY)?;

@@ -18,7 +18,7 @@ const NONE_EPOCH: i16 = -1;
 
 pub(in crate::handler) async fn init_producer_id(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     version: i16,
     request: InitProducerIdRequest,
 ) -> InitProducerIdResponse {
@@ -26,7 +26,9 @@ pub(in crate::handler) async fn init_producer_id(
         return failed(ErrorCode::InvalidRequest);
     }
     let producer = match request.transactional_id.as_deref() {
-        Some(id) => init_producer(broker, version, id, &request).await.map(|it| (it.id, it.epoch)),
+        Some(id) => {
+            init_producer(broker, peer, version, id, &request).await.map(|it| (it.id, it.epoch))
+        }
         None => next_id(broker).await.map(|id| (id, 0)),
     };
     producer.map_or_else(failed, |(id, epoch)| granted(id.0, epoch))

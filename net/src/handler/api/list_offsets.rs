@@ -76,9 +76,11 @@ pub(in crate::handler) async fn list_offsets(
     version: i16,
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
-    let twice = repeated(request.topics.iter().flat_map(|topic| {
+    let named = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| (&*topic.name, partition.partition_index))
-    }));
+    });
+    let twice = repeated(named.clone());
+    broker.await_incoming(named).await;
     let read_committed = request.isolation_level == 1;
     let replica = match request.replica_id {
         DEBUGGING_CONSUMER => Replica::Any,

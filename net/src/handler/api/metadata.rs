@@ -5,6 +5,7 @@ use std::{collections::HashSet, sync::Arc};
 use millrace_engine::{
     acl::Resource,
     meta::{Image, MetaCommand, Outcome, PartitionState, Refusal, Topic, check_topic_name},
+    shard::Handover,
     types::{NodeId, PartitionIndex, TopicId, TopicPartition, lean::LeanCollect},
 };
 
@@ -13,6 +14,7 @@ use crate::{
         Broker, Guard, Operation, Peer, ResourceType, Steps,
         errors::code_of_refusal,
         filled,
+        handovers::await_handover,
         internal_topics::{is_internal, new_topic},
         leader_hints::NO_LEADER,
         metadata_commands::submit,
@@ -48,6 +50,7 @@ pub(in crate::handler) async fn metadata(
         return refused(request);
     }
     broker.wait_for_election().await;
+    await_handover(handover_in(broker, version, &request)).await;
     let mut image = broker.image();
     let (mut found, mut steps) = (Vec::new(), Steps::new(broker.shard.env()));
     if let Some(wanted) = wanted(version, &request) {
@@ -66,6 +69,22 @@ pub(in crate::handler) async fn metadata(
         }
     }
     respond(broker, peer, version, &request, found).await
+}
+
+/// A planned leader change that would outdate the response at once. The client would back off
+/// before it asked again.
+fn handover_in(broker: &Broker, version: i16, request: &MetadataRequest) -> Option<Handover> {
+    let (handovers, image) = (broker.handovers(), broker.image());
+    if handovers.is_calm() {
+        return None;
+    }
+    let Some(wanted) = wanted(version, request) else {
+        return image.topics().find_map(|topic| handovers.of_topic(topic.id));
+    };
+    wanted.into_iter().find_map(|topic| match topic {
+        Wanted::Name(name) => handovers.of_topic(image.topic(&name)?.id),
+        Wanted::Id(id) => handovers.of_topic(id),
+    })
 }
 
 /// Describes the topics after all have been created, because descriptions take far more memory.

@@ -28,6 +28,9 @@ pub(in crate::handler) async fn offset_for_leader_epoch(
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
     let named = request.topics.iter().map(|topic| (topic.topic.as_str(), &topic.partitions[..]));
+    let each =
+        named.clone().flat_map(|(topic, all)| all.iter().map(move |it| (topic, it.partition)));
+    broker.await_incoming(each).await;
     let ends = by_topic(named, |(topic, asked)| find(broker, topic, asked)).await;
     let topics = request.topics.iter().zip(ends).map(|(topic, partitions)| {
         filled!(OffsetForLeaderTopicResult { topic: topic.topic.clone(), partitions: partitions })

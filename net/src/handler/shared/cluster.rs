@@ -2,7 +2,7 @@
 //!
 //! A single node answers from its own listeners, and a member from the registrations in the image.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::time::Duration;
 
 use millrace_engine::{
     cluster::SharedStatus,
@@ -17,7 +17,7 @@ use super::{Broker, Peer, leader_hints::NO_LEADER, nodes::id_at};
 use crate::limits::{NEW_BROKERS_WAIT, NODE_ID_STEP};
 
 /// How often a held response checks whether the election has happened.
-const HOLD_POLL: Duration = Duration::from_millis(2);
+pub(super) const HOLD_POLL: Duration = Duration::from_millis(2);
 
 /// A broker that clients of one listener can connect to.
 pub(in crate::handler) struct ClientNode {
@@ -217,9 +217,7 @@ impl Broker {
         };
         let env = self.shard.env();
         let elected = async {
-            while status.is_election_imminent()
-                || self.image().version() < self.published.load(Ordering::Acquire)
-            {
+            while status.is_election_imminent() || self.lags_behind_node() {
                 env.sleep(HOLD_POLL).await;
             }
         };

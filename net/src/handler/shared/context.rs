@@ -14,7 +14,7 @@ use millrace_engine::{
     config::BrokerConfig,
     io::{Clock, runtime::RealEnv},
     meta::{Image, MetaHandle},
-    shard::{DownloadBudget, Shard},
+    shard::{DownloadBudget, OrderedCall, Shard},
 };
 
 use super::{
@@ -24,6 +24,7 @@ use super::{
     nodes::Nodes,
     producer_ids::ProducerIds,
     quota_charge::Throttle,
+    request_order::RequestOrder,
     response_budgets::{ReadSpeed, ResponseBudgets},
     retried_batches::RetriedBatches,
     semaphore::Semaphore,
@@ -138,6 +139,8 @@ pub struct Peer {
     pub(crate) share_sessions: Rc<ShareSessions>,
     /// Its watches on partitions, which also end with the last clone.
     pub(in crate::handler) watches: Rc<KeptWatches>,
+    /// What its requests tell each other; clones share it.
+    pub(crate) order: Rc<RequestOrder>,
 }
 
 impl Peer {
@@ -158,6 +161,7 @@ impl Peer {
             unrouted_batches: Rc::default(),
             share_sessions: Rc::default(),
             watches: Rc::default(),
+            order: Rc::default(),
         }
     }
 
@@ -208,6 +212,11 @@ impl Broker {
     pub(crate) fn new_peer(&self, listener: usize, address: SocketAddr) -> Peer {
         let peer = Peer::secured(listener, address.ip(), self.listeners[listener].clone());
         Peer { telemetry: Rc::new(ConnectionTelemetry::new(address.port())), ..peer }
+    }
+
+    /// A call to a group coordinator, after which the next request of `peer` may start.
+    pub(in crate::handler) fn in_order<'a>(&'a self, peer: &'a Peer) -> OrderedCall<'a, RealEnv> {
+        OrderedCall::new(&self.shard, &peer.order.placed)
     }
 
     /// Counts and logs a request that closes its connection.

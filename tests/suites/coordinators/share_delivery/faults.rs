@@ -167,10 +167,33 @@ fn delivery_survives_a_slow_follower_and_the_loss_of_the_coordinator_and_the_lea
     let (mut consumer, unfinished) = (Consumer::new(follower), [(1..2, 1), (3..4, 2), (4..6, 1)]);
     assert_eq!(consumer.take(), unfinished);
 
+    // For this long, a new leader holds fetches only briefly.
+    std::thread::sleep(Duration::from_secs(1));
     consumer.begin_fetch(FOR_EVER_MS);
     cluster.node(1).start();
     cluster.elect_preferred(TOPIC);
     assert_eq!(error_of(&consumer.fetched()), ErrorCode::NotLeaderOrFollower);
     assert_eq!(consumer.try_acknowledge(&[(1..2, &[ACCEPT])]), ErrorCode::NotLeaderOrFollower);
     assert_eq!(Consumer::new(leader).take(), unfinished);
+}
+
+#[test]
+fn an_acknowledgement_is_written_while_an_earlier_one_of_its_connection_waits() {
+    let patient = [("offsets.commit.timeout.ms", "600000")];
+    let mut cluster = start_cluster_with(&patient, &[1], &[1, 2, 3], &[]);
+    let at = cluster.node(1).address();
+    append(at, &[3]);
+    let mut consumer = Consumer::new(at);
+    assert_eq!(consumer.take(), [(0..3, 1)]);
+    consumer.acknowledge(0..1, &[ACCEPT]);
+    let suspended = [2, 3].map(|id| Suspended::new(cluster.node(id).pid()).expect("it runs"));
+    let leader = cluster.node(1);
+    let length = || leader.stored("__consumer_offsets-0").map(|it| it.len());
+    for offset in 1..3 {
+        let before = eventually("the log can be read", length);
+        consumer.begin_acknowledge(0, &[(offset..offset + 1, &[ACCEPT])]);
+        eventually("the state is written", || length().filter(|it| *it > before));
+    }
+    drop(suspended);
+    assert_eq!([(); 2].map(|()| consumer.acknowledged()), [ErrorCode::None; 2]);
 }

@@ -22,7 +22,11 @@ use super::reads::{FetchPartition, FetchRules, Fetched, FetchedAll, Room, Visit}
 use crate::{
     io::{Env, race},
     limits::{OWNER_BYTES_PER_WATCH, SPARE_WATCH_SLOTS, SPARSE_FETCHES_MAX},
-    shard::{Shard, messaging::wake_up::Intent, sync::response_budget::ResponseBudget},
+    shard::{
+        Shard,
+        messaging::wake_up::Intent,
+        sync::{response_budget::ResponseBudget, signal::Signal},
+    },
     types::TopicId,
 };
 
@@ -36,6 +40,7 @@ pub struct FetchWatch<E: Env> {
     sizing: Sizing,
     /// The fetches in a row that have wanted less than half of the slots.
     sparse_fetches: usize,
+    wait_end: Rc<Signal>,
 }
 
 /// A partition of which the consumer may have to be told.
@@ -73,6 +78,7 @@ impl<E: Env> Shard<E> {
             registration,
             sizing: Sizing::new(),
             sparse_fetches: 0,
+            wait_end: Rc::default(),
         }
     }
 
@@ -104,6 +110,11 @@ impl<E: Env> FetchWatch<E> {
     /// Makes further fetches return less, or wait, while `budget` is short.
     pub fn set_budget(&mut self, budget: Rc<ResponseBudget>) {
         self.sizing.set_budget(budget);
+    }
+
+    /// While `signal` is fired, a fetch acts as if its `max_wait_ms` had passed.
+    pub fn end_waits_with(&mut self, signal: Rc<Signal>) {
+        self.wait_end = signal;
     }
 
     /// Whether its last fetch held its memory for long, because it waited for a disk or a bucket.
@@ -169,7 +180,8 @@ impl<E: Env> FetchWatch<E> {
         // Any batch is worth a single byte: then reading tells as much as counting.
         let counts = rules.min_bytes > 1;
         loop {
-            let is_time_up = self.shard.env().monotonic_ns() >= deadline_ns;
+            let is_time_up =
+                self.shard.env().monotonic_ns() >= deadline_ns || self.wait_end.is_fired();
             self.begin_round();
             if !counts
                 || is_time_up
@@ -192,7 +204,8 @@ impl<E: Env> FetchWatch<E> {
             if self.registration.changes().state().begin_sleep(Intent::Take) {
                 let env = self.shard.env();
                 let left = Duration::from_nanos(deadline_ns.saturating_sub(env.monotonic_ns()));
-                race(self.registration.woken().wait(), env.sleep(left)).await;
+                let woken = race(self.registration.woken().wait(), self.wait_end.wait());
+                race(woken, env.sleep(left)).await;
             }
         }
     }

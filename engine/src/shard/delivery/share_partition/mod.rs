@@ -29,7 +29,6 @@ use crate::{
     io::Env,
     limits::{DEAD_LETTERS_AT_ONCE, SHARE_LOCK_MIN_MS},
     log::Event,
-    planted::{AnyBug, is_planted},
     shard::{
         partition::{Partition, listeners::Listener},
         routing::Router,
@@ -173,9 +172,9 @@ impl<E: Env> SharePartition<E> {
         self.wake_if_available();
     }
 
-    /// Completes when the acknowledgements are durable. Those before the start change nothing, but
-    /// wait too, because the start may not be durable yet. Other repeated ones are refused.
-    pub(super) async fn acknowledge(
+    /// The caller must wait until the state is saved. That also holds for acknowledgements before
+    /// the start, because the start may not be durable yet. Other repeated ones are refused.
+    pub(super) fn acknowledge(
         self: &Rc<Self>,
         session: SessionId,
         acknowledgements: Vec<Acknowledgement>,
@@ -185,7 +184,7 @@ impl<E: Env> SharePartition<E> {
             records.acknowledge(session, &acknowledgements, context)
         })?;
         self.wake_if_available();
-        if is_planted(AnyBug::AcknowledgeBeforeSave) { Ok(()) } else { self.saved().await }
+        Ok(())
     }
 
     /// Changes the records, and starts the tasks that this makes necessary.

@@ -138,6 +138,8 @@ impl<E: Env> SharePartition<E> {
     }
 
     async fn run_saves(self: Rc<Self>) {
+        // A coordinator that has only moved is back within a few round trips.
+        let mut pause = SHARE_RETRY_PAUSE / 16;
         while let Phase::Open(token) = self.phase.get()
             && self.saves.sent.get() < self.version()
         {
@@ -146,7 +148,8 @@ impl<E: Env> SharePartition<E> {
             let Err(error) = result else { continue };
             self.deliveries.statistics().failed_saves += 1;
             if matches!(error, StateError::Unavailable) && !self.deliveries.is_stopping() {
-                self.deliveries.env().sleep(SHARE_RETRY_PAUSE).await;
+                self.deliveries.env().sleep(pause).await;
+                pause = (pause * 2).min(SHARE_RETRY_PAUSE);
                 self.saves.sent.set(self.saves.durable.get());
             } else {
                 self.end(error.into());

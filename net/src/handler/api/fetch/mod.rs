@@ -28,8 +28,8 @@ use self::{
 };
 use crate::{
     handler::shared::{
-        Broker, Guard, Operation, ResourceType, call::Call, leader_hints::endpoints_of,
-        response_budgets::ReadSpeed,
+        Broker, Guard, Operation, ResourceType, call::Call, handovers::await_handover,
+        leader_hints::endpoints_of, response_budgets::ReadSpeed,
     },
     session::{ActiveFetch, Reader, Resumed, watch::Watched},
     wire::{
@@ -50,13 +50,16 @@ enum SessionUse {
 
 pub(in crate::handler) async fn fetch(call: Call<'_>) -> Option<Chain> {
     let request = call.decoded(FetchRequest::read(call.body, call.header.version))?;
+    await_handover(call.broker.incoming_among(request.topics.iter(), |it| it.index)).await;
     let session_use = match session_use(&call, &request) {
         Ok(session_use) => session_use,
         Err(error) => return respond(&call, 0, error, 0, &[], &[]),
     };
     let (kept, budget) = call.peer.watches.take().unzip();
     let mut watched = kept.unwrap_or_else(|| {
-        Box::new(Watched { watch: call.broker.shard.fetch_watch(), followed: None })
+        let mut watch = call.broker.shard.fetch_watch();
+        watch.end_waits_with(call.peer.order.wait_end.clone());
+        Box::new(Watched { watch, followed: None })
     });
     if watched.watch.has_slow_reads() {
         call.peer.read_speed.set(ReadSpeed::Slow);
@@ -78,6 +81,9 @@ pub(in crate::handler) async fn fetch(call: Call<'_>) -> Option<Chain> {
         })
         .await
     };
+    if fetched.iter().flatten().any(|it| it.failure.is_some()) && call.broker.lags_behind_node() {
+        Box::pin(call.broker.catch_up()).await;
+    }
     let response = conclude(&call, &request, &session_use, &plan, &mut watched.watch, fetched);
     drop(budget);
     if request.replica_id < 0 {

@@ -111,6 +111,7 @@ fn is_served(broker: &Broker) -> bool {
 
 pub(in crate::handler) async fn consumer_group_heartbeat(
     broker: &Broker,
+    peer: &Peer,
     beating: Result<HeartbeatRequest, Invalid>,
 ) -> ConsumerGroupHeartbeatResponse {
     if !is_served(broker) {
@@ -121,7 +122,7 @@ pub(in crate::handler) async fn consumer_group_heartbeat(
         Err(why) => return refused(ErrorCode::InvalidRequest, why),
     };
     let group = beat.group.clone();
-    match ask(broker, Call::Beat(Box::new(beat))).await {
+    match super::ask_in_order(broker, peer, Call::Beat(Box::new(beat))).await {
         Ok(GroupResponse::Beaten(beaten)) => accepted(*beaten),
         Ok(_) => refused(ErrorCode::UnknownServerError, ""),
         Err(Refusal::NoSuchGroup) => refused(

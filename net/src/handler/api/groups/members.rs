@@ -2,7 +2,7 @@
 
 use millrace_engine::group::call::{Call, GroupResponse, Leave, Leaver, Refusal};
 
-use super::{Broker, ask, caller, code_for_member, code_of, text};
+use super::{Broker, ask_in_order, caller, code_for_member, code_of, text};
 use crate::{
     handler::shared::{Peer, filled},
     wire::{
@@ -19,13 +19,13 @@ const MANY_LEAVE_SINCE: i16 = 3;
 
 pub(in crate::handler) async fn heartbeat(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     _version: i16,
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
     let instance_id = request.group_instance_id.as_ref();
     let caller = caller(&request.group_id, request.generation_id, &request.member_id, instance_id);
-    let error = match ask(broker, Call::Heartbeat(caller)).await {
+    let error = match ask_in_order(broker, peer, Call::Heartbeat(caller)).await {
         // As in Kafka: where the group is still being read, its members are believed.
         Ok(GroupResponse::Alive) | Err(Refusal::Unavailable) => ErrorCode::None,
         Ok(_) => ErrorCode::UnknownServerError,
@@ -36,7 +36,7 @@ pub(in crate::handler) async fn heartbeat(
 
 pub(in crate::handler) async fn leave_group(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     version: i16,
     request: LeaveGroupRequest,
 ) -> LeaveGroupResponse {
@@ -52,7 +52,7 @@ pub(in crate::handler) async fn leave_group(
             .collect()
     };
     let leave = Leave { group: request.group_id.to_string(), members: members.clone() };
-    match ask(broker, Call::Leave(leave)).await {
+    match ask_in_order(broker, peer, Call::Leave(leave)).await {
         Ok(GroupResponse::Left(each)) => left(version, members, each.iter().map(code_of)),
         Ok(_) => filled!(LeaveGroupResponse { error_code: ErrorCode::UnknownServerError.code() }),
         // As Kafka has it, that is said of each of them.

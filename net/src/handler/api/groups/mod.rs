@@ -43,7 +43,7 @@ pub(in crate::handler) use self::{
     txn_offset_commit::txn_offset_commit,
 };
 use crate::{
-    handler::shared::{Broker, errors::code_of_group_refusal},
+    handler::shared::{Broker, Peer, errors::code_of_group_refusal},
     wire::{
         ErrorCode,
         mirror::COPYING_CLIENT_SUFFIX,
@@ -87,6 +87,12 @@ async fn ask(broker: &Broker, call: Call) -> Outcome {
         // Whoever looks it up makes its topic.
         None => Err(Refusal::NotCoordinator),
     }
+}
+
+/// As [`ask`], and lets the next request of `peer` start once the call has its place.
+async fn ask_in_order(broker: &Broker, peer: &Peer, call: Call) -> Outcome {
+    let coordinator = call.group().and_then(|group| broker.shard.coordinator_of(group));
+    broker.in_order(peer).call_group(coordinator.ok_or(Refusal::NotCoordinator)?, call).await
 }
 
 /// As [`ask`], but a cluster member that is about to coordinate the group tries again for a moment.

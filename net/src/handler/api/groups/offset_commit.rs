@@ -6,7 +6,10 @@ use millrace_engine::group::call::{
     Call, CommitOffsets, Committed, DeleteOffsets, GroupResponse, Refusal,
 };
 
-use super::{Broker, OffsetWriter, ask, caller, code_of, code_of_group_refusal, name_of, topic_of};
+use super::{
+    Broker, OffsetWriter, Peer, ask_in_order, caller, code_of, code_of_group_refusal, name_of,
+    topic_of,
+};
 use crate::{
     handler::shared::filled,
     wire::{
@@ -36,6 +39,7 @@ const BY_NAME: i16 = 0;
 
 pub(in crate::handler) async fn offset_commit(
     broker: &Broker,
+    peer: &Peer,
     writer: OffsetWriter,
     version: i16,
     request: OffsetCommitRequest,
@@ -66,7 +70,7 @@ pub(in crate::handler) async fn offset_commit(
         retention_ms: Some(request.retention_time_ms).filter(|&time_ms| time_ms != -1),
         can_tell_epochs: version >= EPOCHS_SINCE,
     };
-    let mut codes = commit(broker, version, commit_offsets).await.into_iter();
+    let mut codes = commit(broker, peer, version, commit_offsets).await.into_iter();
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             let index = partition.partition_index;
@@ -105,12 +109,17 @@ fn committed(
 
 /// What has become of each offset, in order. Who names no partition that there is has nothing to
 /// ask the coordinator, as in Kafka.
-async fn commit(broker: &Broker, version: i16, offsets: CommitOffsets) -> Vec<ErrorCode> {
+async fn commit(
+    broker: &Broker,
+    peer: &Peer,
+    version: i16,
+    offsets: CommitOffsets,
+) -> Vec<ErrorCode> {
     let count = offsets.offsets.len();
     if count == 0 {
         return Vec::new();
     }
-    match ask(broker, Call::CommitOffsets(offsets)).await {
+    match ask_in_order(broker, peer, Call::CommitOffsets(offsets)).await {
         Ok(GroupResponse::Committed(each)) => each.iter().map(code_of).collect(),
         Ok(_) => Vec::new(),
         Err(Refusal::NoSuchGroup) if version < NO_GROUP_SINCE => {
@@ -122,6 +131,7 @@ async fn commit(broker: &Broker, version: i16, offsets: CommitOffsets) -> Vec<Er
 
 pub(in crate::handler) async fn offset_delete(
     broker: &Broker,
+    peer: &Peer,
     writer: OffsetWriter,
     _version: i16,
     request: OffsetDeleteRequest,
@@ -137,7 +147,7 @@ pub(in crate::handler) async fn offset_delete(
     let partitions = named.filter_map(|(topic, index)| Some((known(topic, index).ok()?, index)));
     let delete =
         DeleteOffsets { group: request.group_id.to_string(), partitions: partitions.collect() };
-    let mut codes = match ask(broker, Call::DeleteOffsets(delete)).await {
+    let mut codes = match ask_in_order(broker, peer, Call::DeleteOffsets(delete)).await {
         Ok(GroupResponse::OffsetsDeleted(each)) => each.into_iter().map(|done| code_of(&done)),
         Ok(_) => return refused(ErrorCode::UnknownServerError),
         Err(refusal) => return refused(code_of_group_refusal(&refusal)),

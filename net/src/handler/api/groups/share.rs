@@ -50,13 +50,15 @@ pub(super) async fn ask_share<R: GroupRequest>(
     group: &str,
     request: R,
 ) -> Result<R::Response, Refusal> {
+    check_group(broker, group)?;
+    broker.shard.ask_group(group, request).await
+}
+
+fn check_group(broker: &Broker, group: &str) -> Result<(), Refusal> {
     if broker.image().share_version() == 0 {
         return Err(Refusal::UnsupportedVersion);
     }
-    if group.is_empty() {
-        return Err(Refusal::InvalidGroupId);
-    }
-    broker.shard.ask_group(group, request).await
+    if group.is_empty() { Err(Refusal::InvalidGroupId) } else { Ok(()) }
 }
 
 pub(super) fn failed(refusal: &Refusal) -> Failed {
@@ -120,12 +122,17 @@ pub(in crate::handler) fn share_heartbeat_of(
 
 pub(in crate::handler) async fn share_group_heartbeat(
     broker: &Broker,
+    peer: &Peer,
     heartbeat: Result<Heartbeat, Failed>,
 ) -> ShareGroupHeartbeatResponse {
     let outcome = match heartbeat {
         Ok(it) => {
             enable_fixed_features(broker).await;
-            ask_share(broker, &it.group.clone(), it).await.map_err(|it| failed(&it))
+            let asked = async {
+                check_group(broker, &it.group)?;
+                broker.in_order(peer).ask_group(&it.group.clone(), it).await
+            };
+            asked.await.map_err(|it| failed(&it))
         }
         Err(invalid) => Err(invalid),
     };

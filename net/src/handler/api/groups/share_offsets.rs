@@ -186,6 +186,7 @@ fn described(
 
 pub(in crate::handler) async fn alter_share_group_offsets(
     broker: &Broker,
+    _peer: &Peer,
     writer: OffsetWriter,
     _version: i16,
     request: AlterShareGroupOffsetsRequest,
@@ -223,6 +224,7 @@ pub(in crate::handler) async fn alter_share_group_offsets(
 
 pub(in crate::handler) async fn delete_share_group_offsets(
     broker: &Broker,
+    _peer: &Peer,
     writer: OffsetWriter,
     _version: i16,
     request: DeleteShareGroupOffsetsRequest,

@@ -8,7 +8,7 @@ use millrace_engine::{
 
 use super::{Broker, caller, code_of, code_of_group_refusal, name_of, topic_of};
 use crate::{
-    handler::shared::{Peer, errors::code_of_failure, filled},
+    handler::shared::{Peer, errors::code_of_failure, filled, request_order::Step},
     wire::{
         ErrorCode,
         typed::txn_offset_commit::{
@@ -26,7 +26,7 @@ const ADDS_PARTITION_SINCE: i16 = 5;
 
 pub(in crate::handler) async fn txn_offset_commit(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     version: i16,
     request: TxnOffsetCommitRequest,
 ) -> TxnOffsetCommitResponse {
@@ -45,7 +45,7 @@ pub(in crate::handler) async fn txn_offset_commit(
             metadata: it.committed_metadata.as_deref().unwrap_or_default().into(),
         })
     });
-    let outcome = commit(broker, version, &request, offsets.collect()).await;
+    let outcome = commit(broker, peer, version, &request, offsets.collect()).await;
     let shared = outcome.as_ref().err().copied().unwrap_or(ErrorCode::UnknownServerError);
     let mut codes = outcome.unwrap_or_default().into_iter();
     let topics = request.topics.iter().map(|topic| {
@@ -68,6 +68,7 @@ pub(in crate::handler) async fn txn_offset_commit(
 /// The result for each offset in order, or one error for all.
 async fn commit(
     broker: &Broker,
+    peer: &Peer,
     version: i16,
     request: &TxnOffsetCommitRequest,
     offsets: Vec<Committed>,
@@ -90,7 +91,8 @@ async fn commit(
         (request.generation_id_or_member_epoch, request.group_instance_id.as_ref());
     let caller = caller(&request.group_id, generation, &request.member_id, instance);
     let offsets = CommitOffsets { caller, offsets, retention_ms: None, can_tell_epochs: true };
-    match broker.shard.commit_in_transaction(coordinator, producer, claim, offsets).await {
+    let _step = peer.order.begin_step(&request.transactional_id, Step::Offsets).await;
+    match broker.in_order(peer).commit_in_transaction(coordinator, producer, claim, offsets).await {
         Ok(Ok(GroupResponse::Committed(each))) => Ok(each.iter().map(code_of).collect()),
         Ok(Ok(_)) => Err(ErrorCode::UnknownServerError),
         // Producers know no other code for a consumer that is out of date.

@@ -103,6 +103,10 @@ pub async fn start(
     frame: Chain,
     keeps: impl Fn(usize) -> bool,
 ) -> Option<Started> {
+    let frame = match broker.handovers().is_calm() {
+        true => frame,
+        false => Box::pin(after_handover(broker, frame)).await,
+    };
     let report = |error| broker.report_invalid(peer, &InvalidRequest::of_frame(&frame, error));
     let (header, request) = request_of(&frame).map_err(report).ok()?;
     let mut started = Started::new(&header, &request);
@@ -122,6 +126,16 @@ pub async fn start(
     // As in Kafka, the time that the request has waited for its turn does not count.
     started.deadline_ns = broker.shard.env().monotonic_ns() + timeout_ms * 1_000_000;
     Some(started)
+}
+
+/// Returns the frame after the planned change that may give this node one of its partitions.
+async fn after_handover(broker: &Broker, frame: Chain) -> Chain {
+    let request = request_of(&frame).ok();
+    let incoming = request.and_then(|it| broker.incoming_among(it.1.topics.iter(), |it| it.index));
+    let Some(handover) = incoming else { return frame };
+    let frame = moved_out(broker.shard.env(), frame).await;
+    handover.over().await;
+    frame
 }
 
 /// Whether the request in `frame` is valid, and gets a response of less than 16 MiB.
@@ -177,6 +191,11 @@ impl Started {
         self.acks != Some(0)
     }
 
+    /// Completes when each batch has its result.
+    pub(crate) async fn settled(&self) {
+        self.join.settled().await;
+    }
+
     /// Has the answer tell for how long the client is held back.
     pub fn tell_throttle_time(&mut self, throttle_time_ms: i32) {
         self.throttle_time_ms = throttle_time_ms;
@@ -206,6 +225,10 @@ impl Started {
                 partition.refused.is_some() || !matches!(produced, Some(Ok(_)))
             });
             return (!failed).then_some(None);
+        }
+        let is_refused = |it: &Option<Produced>| matches!(it, Some(Err(Failure::NotOwner)));
+        if produced.iter().any(is_refused) && broker.lags_behind_node() {
+            Box::pin(broker.catch_up()).await;
         }
         let errors: SmallVec<[SmallVec<[RecordError<'_>; 0]>; 4]> =
             partitions.iter().map(record_errors).collect();

@@ -2,7 +2,8 @@
 //!
 //! A request first waits until its acknowledgements are durable, for all partitions at once. A
 //! fetch locks records only then, so that a slow disk uses up none of their lock time. Their
-//! delivery counts as an attempt once the connection has sent the response.
+//! delivery counts as an attempt once the connection has sent the response. A ShareAcknowledge
+//! request hands its session on before it waits, so that the next one shares its write.
 
 mod request;
 mod response;
@@ -20,7 +21,9 @@ use self::{
     response::{acknowledge_status, encode, fetch_status},
 };
 use crate::{
-    handler::shared::{Guard, Operation, ResourceType, call::Call, fan_out},
+    handler::shared::{
+        Guard, Operation, ResourceType, Steps, call::Call, fan_out, handovers::await_handover,
+    },
     limits::{SHARE_QUOTA_DIVISOR, SHARE_UNKNOWN_PARTITIONS_MAX},
     session::share::{CLOSING_EPOCH, OPENING_EPOCH, Session},
     wire::{
@@ -35,6 +38,8 @@ pub(in crate::handler) async fn serve(call: Call<'_>, request: ShareRequest) -> 
     let wait_ms = request.fetch.as_ref().map_or(0, |it| it.max_wait_ms.min(call.longest_wait_ms()));
     let wait = Duration::from_millis(u64::try_from(wait_ms).unwrap_or(0));
     let until = now(&call) + wait;
+    let mut added = request.fetch.iter().flat_map(|it| &it.added);
+    await_handover(added.find_map(|id| call.broker.handovers().incoming(*id))).await;
     let mut session = match take_session(&call, &request) {
         Ok(session) => session,
         Err(status) => {
@@ -51,7 +56,19 @@ pub(in crate::handler) async fn serve(call: Call<'_>, request: ShareRequest) -> 
     }
     let lock_duration_ms =
         session.holder.settings().lock_duration_ms.try_into().unwrap_or(i32::MAX);
-    let mut partitions = acknowledge(&call, &session, request.acknowledgements).await;
+    let durable = acknowledge(&call, &session, request.acknowledgements).await;
+    let respond = async |partitions: Results| {
+        if call.broker.lags_behind_node() {
+            Box::pin(call.broker.catch_up()).await;
+        }
+        encode(&call, ShareResponse { lock_duration_ms, partitions, ..ShareResponse::default() })
+    };
+    if request.fetch.is_none() && request.epoch != CLOSING_EPOCH {
+        call.peer.share_sessions.put(request.member, session);
+        call.peer.order.placed.fire();
+        return respond(durable.await).await;
+    }
+    let mut partitions = durable.await;
     if request.epoch == OPENING_EPOCH {
         partitions.extend(session.partitions().iter().map(|id| (*id, PartitionResult::default())));
     }
@@ -69,7 +86,7 @@ pub(in crate::handler) async fn serve(call: Call<'_>, request: ShareRequest) -> 
     } else if request.epoch == CLOSING_EPOCH {
         session.holder.close().await;
     }
-    encode(&call, ShareResponse { lock_duration_ms, partitions, ..ShareResponse::default() })
+    respond(partitions).await
 }
 
 fn now(call: &Call<'_>) -> Duration {
@@ -91,6 +108,7 @@ fn take_session(call: &Call<'_>, request: &ShareRequest) -> Result<Session, Stat
     let mut session = match call.peer.share_sessions.take(&request.member, request.epoch) {
         Err(_) if request.epoch == OPENING_EPOCH => {
             let mut holder = call.broker.shard.share_session(group.into());
+            holder.end_waits_with(call.peer.order.wait_end.clone());
             if request.fetch.as_ref().is_some_and(|it| it.spares_last_attempts) {
                 holder.spare_last_attempts();
             }
@@ -123,21 +141,29 @@ fn admit(call: &Call<'_>, id: TopicPartition) -> Result<(), Status> {
     Ok(())
 }
 
-async fn acknowledge(call: &Call<'_>, session: &Session, all: Acknowledgements) -> Results {
-    let results = fan_out::answers(all, |(id, list)| async move {
-        let outcome = async {
-            admit(call, id)?;
-            let list =
-                list.ok_or(invalid("An acknowledgement batch has invalid offsets or types."))?;
-            if list.is_empty() {
-                return Ok(());
-            }
-            session.holder.acknowledge(id, list).await.map_err(acknowledge_status)
+/// Sends the acknowledgements to their partitions. The returned future waits until all are durable.
+async fn acknowledge(
+    call: &Call<'_>,
+    session: &Session,
+    all: Acknowledgements,
+) -> impl Future<Output = Results> + use<> {
+    let (mut begun, mut steps) = (Vec::new(), Steps::new(call.broker.shard.env()));
+    for (id, list) in all {
+        let list = list.ok_or(invalid("An acknowledgement batch has invalid offsets or types."));
+        let saving = match admit(call, id).and(list) {
+            Ok(list) if list.is_empty() => Err(Status::default()),
+            Ok(list) => Ok(session.holder.begin_acknowledge(id, list).await),
+            Err(status) => Err(status),
         };
+        begun.push((id, saving));
+        steps.count(1).await;
+    }
+    let results = fan_out::answers(begun, |(id, saving)| async move {
+        let outcome = async { saving?.await.map_err(acknowledge_status) };
         let acknowledge = outcome.await.err().unwrap_or_default();
         (id, PartitionResult { acknowledge, ..PartitionResult::default() })
     });
-    results.await.into_iter().collect_map()
+    async { results.await.into_iter().collect_map() }
 }
 
 async fn fetch(

@@ -13,7 +13,10 @@ use millrace_engine::{
 
 use super::{ask, code_of};
 use crate::{
-    handler::shared::{Broker, Peer, filled, internal_topics::is_internal, producer_ids::next_id},
+    handler::shared::{
+        Broker, Peer, filled, internal_topics::is_internal, producer_ids::next_id,
+        request_order::Step,
+    },
     wire::{
         ErrorCode,
         typed::{
@@ -41,8 +44,10 @@ fn producer(id: i64, epoch: i16) -> ProducerIdAndEpoch {
     ProducerIdAndEpoch { id: ProducerId(id), epoch }
 }
 
+/// The next request of `peer` starts meanwhile, and waits if it has the same transactional ID.
 async fn call(
     broker: &Broker,
+    peer: &Peer,
     id: &str,
     call: ProducerCall,
     knows_fenced: bool,
@@ -50,6 +55,8 @@ async fn call(
     if id.is_empty() {
         return Err(ErrorCode::InvalidRequest);
     }
+    let _step = peer.order.begin_step(id, Step::Other).await;
+    peer.order.placed.fire();
     let outcome = ask(broker, id, Call::Producer(id.into(), call)).await;
     outcome.map_err(|refusal| code_of(refusal, knows_fenced))
 }
@@ -64,6 +71,7 @@ fn producer_in(response: Response) -> Result<ProducerIdAndEpoch, ErrorCode> {
 /// The identity of the producer with the transactional ID `id`.
 pub(in crate::handler) async fn init_producer(
     broker: &Broker,
+    peer: &Peer,
     version: i16,
     id: &str,
     request: &InitProducerIdRequest,
@@ -74,12 +82,12 @@ pub(in crate::handler) async fn init_producer(
         current: (current.id != ProducerId::NONE).then_some(current),
         fresh_id: next_id(broker).await?,
     };
-    call(broker, id, init, version >= INIT_FENCED_SINCE).await.and_then(producer_in)
+    call(broker, peer, id, init, version >= INIT_FENCED_SINCE).await.and_then(producer_in)
 }
 
 pub(in crate::handler) async fn add_partitions_to_txn(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     version: i16,
     request: AddPartitionsToTxnRequest,
 ) -> AddPartitionsToTxnResponse {
@@ -102,7 +110,10 @@ pub(in crate::handler) async fn add_partitions_to_txn(
                 producer(request.v3_and_below_producer_id, request.v3_and_below_producer_epoch);
             let (id, add) =
                 (&request.v3_and_below_transactional_id, ProducerCall::Add(caller, partitions));
-            call(broker, id, add, version >= FENCED_SINCE).await.err().unwrap_or(ErrorCode::None)
+            call(broker, peer, id, add, version >= FENCED_SINCE)
+                .await
+                .err()
+                .unwrap_or(ErrorCode::None)
         }
         Err::<_, ErrorCode>(_) => ErrorCode::OperationNotAttempted,
     };
@@ -123,7 +134,7 @@ pub(in crate::handler) async fn add_partitions_to_txn(
 
 pub(in crate::handler) async fn add_offsets_to_txn(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     version: i16,
     request: AddOffsetsToTxnRequest,
 ) -> AddOffsetsToTxnResponse {
@@ -134,7 +145,7 @@ pub(in crate::handler) async fn add_offsets_to_txn(
         let index = coordinator.ok_or(ErrorCode::CoordinatorNotAvailable)?.partition.0;
         let caller = producer(request.producer_id, request.producer_epoch);
         let add = ProducerCall::Add(caller, vec![(OFFSETS_TOPIC.into(), index)]);
-        call(broker, &request.transactional_id, add, version >= FENCED_SINCE).await
+        call(broker, peer, &request.transactional_id, add, version >= FENCED_SINCE).await
     };
     let error = added.await.err().unwrap_or(ErrorCode::None);
     filled!(AddOffsetsToTxnResponse { error_code: error.code() })
@@ -142,7 +153,7 @@ pub(in crate::handler) async fn add_offsets_to_txn(
 
 pub(in crate::handler) async fn end_txn(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     version: i16,
     request: EndTxnRequest,
 ) -> EndTxnResponse {
@@ -155,7 +166,7 @@ pub(in crate::handler) async fn end_txn(
             bumps_epoch,
             fresh_id: if is_exhausted { Some(next_id(broker).await?) } else { None },
         });
-        call(broker, &request.transactional_id, end, version >= FENCED_SINCE).await
+        call(broker, peer, &request.transactional_id, end, version >= FENCED_SINCE).await
     };
     match ended.await.and_then(producer_in) {
         Ok(next) if bumps_epoch => {

@@ -32,7 +32,6 @@ const MESSAGE_BYTES_MAX: usize = 4096;
 /// A heartbeat that no longer holds the memory of its request.
 pub(in crate::handler) struct Prepared<'a> {
     request: Result<Heartbeat, HeartbeatError>,
-    peer: &'a Peer,
     quota: &'a QuotaCharge,
 }
 
@@ -40,11 +39,15 @@ pub(in crate::handler) fn prepare<'a>(
     call: &Call<'a>,
     request: StreamsGroupHeartbeatRequest,
 ) -> Prepared<'a> {
-    Prepared { request: translate(call, &request), peer: call.peer, quota: call.quota }
+    Prepared { request: translate(call, &request), quota: call.quota }
 }
 
-pub(in crate::handler) async fn heartbeat(broker: &Broker, prepared: Prepared<'_>) -> Response {
-    ask(broker, prepared).await.unwrap_or_else(|error| {
+pub(in crate::handler) async fn heartbeat(
+    broker: &Broker,
+    peer: &Peer,
+    prepared: Prepared<'_>,
+) -> Response {
+    ask(broker, peer, prepared).await.unwrap_or_else(|error| {
         let (code, reason) = match &error {
             HeartbeatError::Refused(refusal) => (code_of_group_refusal(refusal), reason(refusal)),
             HeartbeatError::InvalidRequest(why) => (ErrorCode::InvalidRequest, Some(&**why)),
@@ -57,7 +60,11 @@ pub(in crate::handler) async fn heartbeat(broker: &Broker, prepared: Prepared<'_
     })
 }
 
-async fn ask(broker: &Broker, prepared: Prepared<'_>) -> Result<Response, HeartbeatError> {
+async fn ask(
+    broker: &Broker,
+    peer: &Peer,
+    prepared: Prepared<'_>,
+) -> Result<Response, HeartbeatError> {
     if broker.config.serves_streams_protocol() && prepared.request.is_ok() {
         enable_fixed_features(broker).await;
     }
@@ -66,11 +73,11 @@ async fn ask(broker: &Broker, prepared: Prepared<'_>) -> Result<Response, Heartb
     }
     let request = prepared.request?;
     let (group, member_id) = (request.group.clone(), request.member_id.clone());
-    let mut response = broker.shard.ask_group(&group, request).await??;
+    let mut response = broker.in_order(peer).ask_group(&group, request).await??;
     let mut statuses = response.statuses.iter_mut();
     if let Some(status) = statuses.find(|it| it.code == StatusCode::MissingInternalTopics) {
         let topics = std::mem::take(&mut response.missing_topics);
-        status.detail += &create_missing(broker, prepared.peer, prepared.quota, topics).await;
+        status.detail += &create_missing(broker, peer, prepared.quota, topics).await;
     }
     Ok(accepted(member_id, response))
 }
