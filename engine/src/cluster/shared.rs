@@ -285,7 +285,7 @@ impl Shared {
         let is_admitted = self.connections.get() < PEER_CONNECTIONS_MAX;
         self.connections.set(self.connections.get() + usize::from(is_admitted));
         if !is_admitted {
-            crate::peer::warn_of_connection_limit();
+            crate::io::link::warn_of_connection_limit();
         }
         is_admitted
     }

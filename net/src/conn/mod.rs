@@ -1,20 +1,24 @@
 //! One connection: bytes in, frames cut, requests run, answers out in request order.
 //!
 //! Owns the order of a connection: Produce takes its place in each log as it arrives and may wait
-//! for the disk while later ones arrive; everything else runs in turn; only a waiting Fetch lets
-//! later requests start. Knows neither files nor partitions. Whatever a client sends, the worst
-//! that happens is that its own connection closes.
+//! for the disk while later ones arrive. Requests to coordinators do the same among themselves
+//! (`overlap`), and everything else runs in turn. A Fetch stops waiting when another response is
+//! due (`held_fetch`). Knows neither files nor partitions. Whatever a client sends, the worst that
+//! happens is that its own connection closes.
 
 mod admission;
 mod budget;
 mod controller;
 mod counts;
 mod frames;
+mod held_fetch;
 mod login;
 mod memory;
 pub(crate) mod moves;
+mod overlap;
 mod overload;
 mod probe;
+mod reader;
 pub(crate) mod rebalance;
 mod receive;
 mod slow_client;
@@ -38,37 +42,39 @@ use std::{
 
 use millrace_engine::{
     io::{
-        Clock, Spawn,
+        Clock,
         buf::{Chain, Pool, TailBuf},
         net::Stream,
-        race,
         runtime::MemoryScale,
     },
     shard::{message::Arrival, signal::Signal},
 };
 
+pub use self::reader::serve;
 use self::{
     admission::{Admitted, Producer, Producers},
     budget::{RequestBudget, Reservation},
     counts::Place,
     frames::Frames,
     memory::MemoryUse,
-    moves::{Departure, Moving, Places},
+    moves::Moving,
+    overlap::Overlapping,
     probe::Probe,
-    receive::receive,
     slow_client::RequestRate,
     socket_buffer::{SocketBuffer, SocketGrowth},
     unsent_records::UnsentRecords,
     usage::Usage,
     wait::{Wait, pause_reading},
 };
-pub(crate) use self::{controller::ControllerConnections, counts::ConnectionCounts};
+pub(crate) use self::{
+    controller::ControllerConnections, counts::ConnectionCounts, reader::serve_placed,
+};
 use crate::{
     handler::{self, Broker, Peer, ProduceTimeout, QuotaCharge, Semaphore, produce},
     limits,
-    recorder::{Refusal, Seat},
+    recorder::Seat,
     security::{Admission, Ticket, tls::Transport},
-    wire::{ApiHeader, ApiId, Cursor, DecodeError, InvalidRequest, frame::cap_bytes},
+    wire::{ApiHeader, ApiId, Cursor, DecodeError, InvalidRequest},
 };
 
 /// A request whose answer is due after those before it.
@@ -79,6 +85,8 @@ enum Work {
     Mirror(produce::mirrored::Started),
     /// Still to be run; the frame is a copy outside the receive buffers.
     Run(Chain),
+    /// Running in a task of its own.
+    Overlapping(Overlapping),
 }
 
 /// Work in its place in the connection's order.
@@ -111,6 +119,10 @@ struct Shared {
     done: Signal,
     /// Requests read and not yet answered.
     open: Cell<usize>,
+    /// Those of them that are [`Work::Overlapping`].
+    overlapping: Cell<usize>,
+    /// When its consumer last validated a position, on the monotonic clock.
+    validated_ns: Cell<Option<u64>>,
     /// Set by the reader at the end of input and by the writer when sending failed.
     closing: Cell<bool>,
     /// Fired together with `closing`.
@@ -220,6 +232,8 @@ pub struct Connections {
     unsent_own_bytes: Cell<usize>,
     /// Readers that wait.
     waiting: Cell<usize>,
+    /// Fetches that are running.
+    held_fetches: Cell<usize>,
 }
 
 impl Connections {
@@ -266,6 +280,7 @@ impl Connections {
             unsent_bytes: Cell::new(0),
             unsent_own_bytes: Cell::new(0),
             waiting: Cell::new(0),
+            held_fetches: Cell::new(0),
         })
     }
 
@@ -332,6 +347,8 @@ impl Shared {
             came: Signal::default(),
             done: Signal::default(),
             open: Cell::new(0),
+            overlapping: Cell::new(0),
+            validated_ns: Cell::new(None),
             closing: Cell::new(false),
             closed: Signal::default(),
             nudge: Signal::default(),
@@ -359,95 +376,6 @@ impl Shared {
     }
 }
 
-/// Serves one connection on the calling shard, until it ends or moves to another.
-pub async fn serve(connections: Rc<Connections>, arrival: Arrival) {
-    serve_placed(connections, arrival, None, Box::new(())).await;
-}
-
-/// As [`serve`], for a connection that the node has counted.
-pub(crate) async fn serve_placed(
-    connections: Rc<Connections>,
-    arrival: Arrival,
-    seat: Option<Seat>,
-    places: Places,
-) {
-    // Over the limit, dropping the socket closes it.
-    let place =
-        connections.counts.take_of_listener(connections.broker.image().config(), arrival.listener);
-    let Some(place) = place else {
-        let (broker, address) = (&connections.broker, arrival.accepted.peer().ip());
-        let now_ns = broker.shard.env().monotonic_ns();
-        return broker.recorder.refused(Refusal::ListenerLimit, address, now_ns);
-    };
-    run(Shared::new(&connections, arrival, seat), None, Box::new((places, place))).await;
-}
-
-/// A connection that has moved here brings its `unread` bytes.
-async fn run(shared: Rc<Shared>, unread: Option<Frames>, places: Places) {
-    shared.broker.shard.env().spawn(writer::run(shared.clone()));
-    let departure = read(&shared, unread).await;
-    shared.release_request();
-    shared.close();
-    if let Some(departure) = departure {
-        Box::pin(moves::send(shared, departure, places)).await;
-    }
-}
-
-/// Reads until the client ends, breaks a rule or idles too long, the broker stops, or the
-/// connection is ready to move.
-async fn read(shared: &Rc<Shared>, unread: Option<Frames>) -> Option<Box<Departure>> {
-    let frame_cap_bytes = shared.broker.settings.frame_cap_bytes;
-    let is_logged_in = shared.peer.authenticated || unread.is_some();
-    let mut frames =
-        unread.unwrap_or_else(|| Frames::new(cap_bytes(is_logged_in, frame_cap_bytes)));
-    if !is_logged_in && !Box::pin(login::run(shared, &mut frames)).await {
-        return None;
-    }
-    frames.set_cap(frame_cap_bytes);
-    while !shared.closing.get() {
-        // A reservation is not kept during a throttle delay, so its request goes first.
-        if shared.peer.throttle.is_unread() && shared.reservation.borrow().is_none() {
-            wait_out_throttle(shared, &mut frames).await;
-        }
-        if shared.moving.is_planned()
-            && let Some(departure) = Box::pin(moves::depart(shared, &mut frames)).await
-        {
-            return Some(departure);
-        }
-        let goes_on = match frames.next() {
-            Ok(Some(frame)) => !shared.closing.get() && take(shared, &mut frames, frame).await,
-            Ok(None) => receive(shared, &mut frames).await.is_some(),
-            // Few connections need this limit, so it is only looked up now.
-            Err(_) if frames.set_group_cap(group_cap_bytes(&shared.broker)) => true,
-            Err(_) => {
-                shared.broker.report_invalid(&shared.peer, &frames.refused());
-                false
-            }
-        };
-        if !goes_on {
-            break;
-        }
-    }
-    None
-}
-
-/// The longest JoinGroup or SyncGroup request.
-fn group_cap_bytes(broker: &Broker) -> usize {
-    millrace_engine::shard::group_batch_bytes_max(&broker.image(), broker.shard.pool())
-        + limits::REQUEST_HEADER_BYTES_MAX
-}
-
-/// Reads nothing from a throttled client until its throttle time is over or the connection closes.
-async fn wait_out_throttle(shared: &Rc<Shared>, frames: &mut Frames) {
-    let env = shared.broker.shard.env();
-    let since_ns = env.monotonic_ns();
-    let throttled = shared.peer.throttle.until_read(&shared.broker);
-    pause_reading(shared, frames, race(throttled, shared.closed.wait())).await;
-    // It was told to be silent.
-    shared.heard_ns.set(env.monotonic_ns());
-    shared.probe.note_wait(shared.heard_ns.get() - since_ns, limits::PROBE_AFTER_THROTTLE);
-}
-
 /// Starts one request, and waits until the next may start; `false` when the connection is to be
 /// closed. `frames` holds what came behind it.
 async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
@@ -457,10 +385,15 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
     let started = pause_reading(shared, frames, pin!(start(shared, frame))).await;
     shared.release_request();
     let Some((kind, queued)) = started else { return false };
+    let overlaps = matches!(queued.work, Work::Overlapping(_));
     if !shared.enqueue(queued) {
         return false;
     }
+    if overlaps {
+        pause_reading(shared, frames, overlap::placed(shared)).await;
+    }
     let may_pipeline = match kind {
+        _ if overlaps => !shared.connections.is_queue_short(),
         handler::Kind::Produce => !shared.connections.is_queue_short(),
         handler::Kind::Fetch | handler::Kind::Member => {
             frame_bytes <= limits::WAITING_REQUEST_BYTES
@@ -473,7 +406,7 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
 }
 
 /// Hands a Produce request to its partitions, or prepares any other request for the queue.
-async fn start(shared: &Shared, mut frame: Chain) -> Option<(handler::Kind, Queued)> {
+async fn start(shared: &Rc<Shared>, mut frame: Chain) -> Option<(handler::Kind, Queued)> {
     let (broker, peer) = (&shared.broker, &shared.peer);
     let (row, header) = header_of(shared, &frame)?;
     let (api, frame_bytes, received_ns) = (header.key, frame.len(), shared.heard_ns.get());
@@ -491,6 +424,7 @@ async fn start(shared: &Shared, mut frame: Chain) -> Option<(handler::Kind, Queu
     let keeps = |bytes| shared.takes(bytes);
     let (bytes, work) = match row.kind {
         handler::Kind::Produce if api.is_mirror_request(header.version) => {
+            await_overlapping(shared, &mut frame).await;
             let admitted = admission::admit(shared, &mut frame).await;
             let mut started =
                 Box::pin(produce::mirrored::start(broker, peer, frame, keeps)).await?;
@@ -500,6 +434,7 @@ async fn start(shared: &Shared, mut frame: Chain) -> Option<(handler::Kind, Queu
         // What was sent before it is answered, or waits as it may: a Produce or a Fetch.
         handler::Kind::Produce => {
             let quota = QuotaCharge::of_header(broker, peer, &header);
+            await_overlapping(shared, &mut frame).await;
             let admitted = admission::admit(shared, &mut frame).await;
             if shared.closing.get()
                 || (shared.probe.take_due() && Box::pin(probe::has_left(shared, &frame)).await)
@@ -525,10 +460,25 @@ async fn start(shared: &Shared, mut frame: Chain) -> Option<(handler::Kind, Queu
             if row.kind != handler::Kind::Plain {
                 peer.is_crowding.set(is_large && shared.connections.is_queue_crowded());
             }
-            (bytes, Work::Run(copy))
+            match overlap::is_possible(shared, api, frame_bytes) {
+                true => (bytes, Work::Overlapping(overlap::start(shared, api, copy))),
+                false => (bytes, Work::Run(copy)),
+            }
         }
     };
     Some((row.kind, Queued { work, bytes, api, received_ns }))
+}
+
+/// Lets a Produce request wait for the requests to coordinators before it, such as the one that
+/// adds its partition to a transaction. It holds no receive buffers meanwhile.
+async fn await_overlapping(shared: &Rc<Shared>, frame: &mut Chain) {
+    if shared.overlapping.get() > 0 {
+        let waiting = async {
+            *frame = produce::moved_out(shared.broker.shard.env(), std::mem::take(frame)).await;
+            overlap::answered(shared).await;
+        };
+        Box::pin(waiting).await;
+    }
 }
 
 /// The header of a request and the row of its API. A request without them is logged.

@@ -143,6 +143,6 @@ pub(crate) async fn receive(connections: Rc<Connections>) {
         }
         let mut frames = Frames::new(connections.broker.settings.frame_cap_bytes);
         frames.push(Slice::copy_of(&departure.unread));
-        shard.env().spawn(super::run(shared, Some(frames), places));
+        shard.env().spawn(super::reader::run(shared, Some(frames), places));
     }
 }

@@ -21,6 +21,8 @@ use millrace_engine::{
 };
 
 use self::rig::{arrival, connected, idle, on_a_shard};
+use millrace_engine::io::{Spawn, race};
+
 use super::*;
 use crate::{
     limits::{BEGUN_BYTES_PER_SHARD, QUEUED_BYTES_PER_SHARD, UNSENT_OWN_BYTES_PER_SHARD},

@@ -1,10 +1,9 @@
 //! Millrace's tagged field about load in DescribeLogDirs. Kafka and release 0.6.0 ignore it.
 //!
-//! | Message | Contents |
-//! |---|---|
-//! | The request | Empty. It asks for one result for each shard, whose `log_dir` is empty. |
-//! | A result | The shard, the node's shards, the CPU in percent, the connections, their work, the number of clients, and each client |
-//! | A partition | The index of its log directory, and its work |
+//! - In the request it is empty, and asks for one result for each shard, whose `log_dir` is empty.
+//! - A result has the shard, the node's shards, the CPU in percent, the connections, their work,
+//!   the number of clients, and each client.
+//! - A partition has the index of its log directory, and its work.
 //!
 //! Numbers are u64. Work is requests, bytes in and bytes out per second. A client is its ID, user
 //! and address, each after its length, and then its work.

@@ -66,7 +66,7 @@ impl<'a> LoadPlanner<'a> {
         [self.load(broker, None), shards.fold(0.0, f64::max)].map(|it| it / all.max(1.0))
     }
 
-    /// Changes the leaders of these partitions, and then moves their replicas if that is not enough.
+    /// Changes the leaders of these partitions, and moves replicas if that is not enough.
     pub fn balance(&mut self, partitions: &[Partition]) {
         let cost = |id: &Partition| self.rates.get(id).map_or(0, |it| it.cost_ns());
         let mut working: Vec<_> = partitions.iter().filter(|id| cost(id) > 0).collect();

@@ -122,7 +122,7 @@ impl Stream {
         sys::receive_at_most(self.descriptor(), buffer, length, libc::MSG_DONTWAIT)
     }
 
-    /// Stops reading ahead. Completes when [`Stream::take_unread`] has all that has left the socket.
+    /// Stops reading ahead. Completes when [`Stream::take_unread`] has all received bytes.
     pub async fn stop_receiving(&self) {
         self.stop_reading_ahead();
         self.socket.until(|it| it.mode == Mode::Idle).await;

@@ -2,6 +2,7 @@
 
 pub(super) mod at_start;
 pub(super) mod disk_use;
+pub(super) mod handovers;
 pub(super) mod log_directory;
 
 use std::{
@@ -11,7 +12,9 @@ use std::{
     time::Duration,
 };
 
-use self::{at_start::AtStart, disk_use::DiskUse, log_directory::LogDirectory};
+use self::{
+    at_start::AtStart, disk_use::DiskUse, handovers::HandoverState, log_directory::LogDirectory,
+};
 use crate::{
     config::ExpiryFloor,
     io::{
@@ -39,6 +42,7 @@ pub(super) struct Context<E: Env> {
     rates: NodeRates,
     disk_use: DiskUse,
     expiry_floor: Cell<ExpiryFloor>,
+    handovers: HandoverState,
 }
 
 impl<E: Env> Context<E> {
@@ -67,6 +71,7 @@ impl<E: Env> Context<E> {
             rates,
             disk_use,
             expiry_floor,
+            handovers: HandoverState::default(),
         }
     }
 
@@ -134,7 +139,15 @@ impl<E: Env> Context<E> {
     /// Replaces the metadata, and returns the previous image.
     pub(super) fn replace_image(&self, image: Arc<Image>) -> Arc<Image> {
         assert!(image.version() >= self.image().version(), "images are applied in their order");
-        self.image.replace(image)
+        let before = self.image.replace(image);
+        if before.is_replicated() {
+            self.handovers.note_image(&before, &self.image(), self.env.monotonic_ns());
+        }
+        before
+    }
+
+    pub(super) fn handovers(&self) -> &HandoverState {
+        &self.handovers
     }
 
     /// The signal that fires when the shard begins to stop. It is never rearmed.

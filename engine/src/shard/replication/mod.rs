@@ -24,6 +24,7 @@
 //! The decisions are in `crate::replica`. Roles change as soon as an image arrives, ahead of the
 //! queue that opens and deletes partitions, because that queue waits for disks.
 
+mod announcements;
 mod calls;
 mod copy_limits;
 mod downstream;
@@ -363,7 +364,7 @@ impl<E: Env> Shard<E> {
     pub fn serve_follower(&self, link: Rc<dyn Link>) {
         let Some(replicator) = self.inner.replicator.get() else { return };
         if replicator.downstreams.borrow().len() >= PEER_CONNECTIONS_MAX {
-            return crate::peer::warn_of_connection_limit();
+            return crate::io::link::warn_of_connection_limit();
         }
         let (shard, downstream) = (self.clone(), Downstream::new(self.clone(), link));
         replicator.downstreams.borrow_mut().push(downstream.clone());
