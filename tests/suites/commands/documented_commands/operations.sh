@@ -10,6 +10,11 @@ printed '"healthy":true'
 run 'topics describe --unavailable-partitions'
 inline 'topics elect-leaders --all-topic-partitions'
 
+run 'cluster load --topic orders'
+printed 'HEAVIEST-CLIENT'
+inline 'cluster balance --by load --dry-run'
+printed 'PLANNED-LOAD'
+
 inline 'cluster balance --topic orders --replication-factor 3'
 eventually prints 'ReplicationFactor: 3' millrace topics describe --topic orders
 
