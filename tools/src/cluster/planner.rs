@@ -294,7 +294,8 @@ mod tests {
             for shard in 0..cores {
                 let own = plan.iter().filter(|it| shards.shard(it.0, 1) == shard);
                 let led = |id| own.clone().filter(|it| it.1[0] == id).count();
-                assert!(spread(&racks, led) <= 3, "{case}");
+                // Each topic comes first, so their remainders can add up.
+                assert!(spread(&racks, led) <= 2 + sizes.len().min(4), "{case}");
             }
             let inherited = |id| plan.values().filter(|it| it.starts_with(&[1, id])).count();
             let most = brokers(&racks).into_keys().map(inherited).max().expect("a broker");

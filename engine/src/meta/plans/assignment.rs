@@ -56,15 +56,22 @@ impl State {
         loads.add(id, 0, existing);
         // A few added partitions have little to exchange, so the round may start at any broker.
         let has_choice = !existing.is_empty() && count <= PLACEMENT_FEW_PARTITIONS;
-        let later_starts =
-            if has_choice { image.usable_broker_count().saturating_sub(1) } else { 0 };
+        let others = image.usable_broker_count().saturating_sub(1);
+        let later_starts = if has_choice { others } else { others.min(1) };
         let round = go_round_brokers(image, (id, count), count + later_starts, factor)?;
-        let placements = round.windows(count.max(1)).map(|partitions| {
+        let mut best: Option<((i64, i64), Vec<_>)> = None;
+        for partitions in round.windows(count.max(1)) {
             let (mut loads, mut partitions) = (loads.clone(), partitions.to_vec());
             loads.add_evenly(id, existing.len(), &mut partitions);
-            (loads.leader_imbalance(), partitions)
-        });
-        Ok(placements.min_by_key(|it| it.0).map(|it| it.1).unwrap_or_default())
+            if best.as_ref().is_none_or(|it| loads.leader_imbalance() < it.0) {
+                best = Some((loads.leader_imbalance(), partitions));
+            }
+            // With unequal shard counts, the exchanges can get stuck at one start.
+            if !has_choice && loads.has_even_leaders() {
+                break;
+            }
+        }
+        Ok(best.map(|it| it.1).unwrap_or_default())
     }
 
     /// The ID for a new topic that puts its `partitions` on the least loaded shards: `drawn`, or

@@ -119,6 +119,14 @@ impl ShardLoads {
         assert_eq!(self.leader_imbalance().1, before, "exchanges keep each broker's leaders");
     }
 
+    /// Whether no shard has more than an even share of its broker's leaders, rounded up.
+    pub(super) fn has_even_leaders(&self) -> bool {
+        let shares = self.shares();
+        self.brokers
+            .iter()
+            .all(|(node, all)| all.iter().all(|it| it.leaders <= shares[node].leaders))
+    }
+
     /// Each broker's load per shard, rounded up.
     fn shares(&self) -> BTreeMap<NodeId, Load> {
         let mut shares = BTreeMap::new();

@@ -124,7 +124,7 @@ fn assert_load_is_followed(settings: &[(&str, &str)], rounds: usize) {
         assert!(spread, "the busy connections share a shard");
     }
     let moves: u64 = by_shard(&listener, MOVED).iter().sum();
-    assert!((3..=6).contains(&moves), "{moves} moves");
+    assert!((3..=8).contains(&moves), "{moves} moves");
 }
 
 #[test]

@@ -71,23 +71,20 @@ fn producers_that_start_one_by_one_use_all_shards_and_disks() {
     const PARTITIONS: i32 = 96;
     let (listener, (options, _folders)) = (format!("127.0.0.1:{}", free_port()), with_disks(32, 6));
     let options = options.with(METRICS_LISTENER, &listener).with(NO_LAG.0, NO_LAG.1);
-    let broker = Broker::start(options.with("millrace.connections.move.policy", "never"));
+    let broker = Broker::start(options);
     Connection::open(broker.address())
         .and_then(|mut it| it.create_topic("orders", PARTITIONS))
         .expect("created");
-    let send = |producer: &BaseProducer, partitions: i32| {
-        for partition in 0..partitions {
+    let start = |number: i32| {
+        let producer: BaseProducer = librdkafka(&broker.bootstrap()).create().expect("a producer");
+        for partition in (number % 4..PARTITIONS).step_by(4) {
             let record = BaseRecord::<(), _>::to("orders").partition(partition).payload("value");
             producer.send(record).map_err(|it| it.0).expect("queued");
         }
         producer.flush(TIMEOUT).expect("acknowledged");
-    };
-    let start = |_| {
-        let producer: BaseProducer = librdkafka(&broker.bootstrap()).create().expect("a producer");
-        send(&producer, PARTITIONS);
         producer
     };
-    let _running: Vec<_> = (0..32).map(start).collect();
+    let _running: Vec<_> = (0..160).map(start).collect();
     assert_even("requests of shards", &by_shard(&listener, "millrace_shard_requests_total"));
     let logs = logs(&broker);
     assert_even("bytes of disks", &Vec::from_iter(logs.iter().map(|it| it.values().sum())));
