@@ -112,7 +112,7 @@ fn balance_by_load_changes_leaders_first_and_copies_only_if_it_must() {
         let balance = format!("cluster balance --by load --topic {topic}");
         let mut write = || {
             busy.iter()
-                .for_each(|it| _ = connection.produce(topic, *it, &[7; 200_000]).expect("stored"))
+                .for_each(|it| _ = connection.produce(topic, *it, &[7; 600_000]).expect("stored"))
         };
         let plan = eventually("the plan spreads the busy partitions", || {
             (0..5).for_each(|_| write());

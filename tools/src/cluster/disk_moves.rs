@@ -123,7 +123,6 @@ impl DiskPlan {
 
     /// Starts the moves, and waits until they and all earlier ones have ended.
     pub fn carry_out(&self, admin: &mut Admin, layout: &Layout, rate: Option<usize>) -> Outcome {
-        let rate = rate.filter(|_| self.moves().count() > 0);
         rate.map_or(Ok(()), |rate| throttle::set_for_log_dirs(admin, layout, rate))?;
         let outcome = self.start(admin).and_then(|()| self.follow(admin, layout));
         outcome.and(rate.map_or(Ok(()), |_| throttle::clear_for_log_dirs(admin, layout)))

@@ -13,8 +13,15 @@ use super::{byte_planner::Weights, layout::Partition};
 /// A move must gain more than this share of the mean, so that growing logs cause no churn.
 const TOLERANCE: f64 = 0.1;
 
-/// Moves leave one part in this many of a disk's free space.
-const SPARE_SHARE: u64 = 5;
+/// A disk that is written more slowly than this, in bytes per second, is not worth a copy.
+const BUSY_RATE: f64 = 1e6;
+
+/// The bytes that moves may bring to a disk. They leave a tenth of it free, and a fuller disk takes
+/// only a hundredth of its free space.
+fn room_bytes(dir: &LogDir, free_bytes: u64) -> u64 {
+    let total_bytes = dir.total_bytes.map_or(0, |it| it.max(0).unsigned_abs());
+    free_bytes.saturating_sub(total_bytes / 10).max(free_bytes / 100)
+}
 
 /// What is evened out.
 #[derive(Clone, Copy)]
@@ -94,7 +101,7 @@ fn read<'a>(dirs: &'a [LogDir], measure: DiskMeasure<'_>) -> (Vec<Disk<'a>>, Vec
         let own_bytes: f64 = dir.logs.iter().map(|it| it.bytes.max(0) as f64).sum();
         let is_by_bytes = matches!(measure, DiskMeasure::Bytes);
         let capacity = if is_by_bytes { (own_bytes + free_bytes as f64).max(1.0) } else { 1.0 };
-        let room_bytes = free_bytes - free_bytes / SPARE_SHARE;
+        let room_bytes = room_bytes(dir, free_bytes);
         disks.push(Disk {
             path: &dir.path,
             room_bytes,
@@ -110,6 +117,13 @@ fn read<'a>(dirs: &'a [LogDir], measure: DiskMeasure<'_>) -> (Vec<Disk<'a>>, Vec
             if log.is_future {
                 (replica.from, replica.to) = (at, at);
             }
+        }
+    }
+    for (disk, dir) in disks.iter_mut().zip(&dirs) {
+        for copy in dir.logs.iter().filter(|it| it.is_future) {
+            let whole_bytes = replicas[&(copy.topic.as_str(), copy.partition)].bytes;
+            let left_bytes = whole_bytes - copy.bytes.max(0).unsigned_abs();
+            disk.room_bytes = disk.room_bytes.saturating_sub(left_bytes);
         }
     }
     for it in replicas.values_mut() {
@@ -158,8 +172,10 @@ fn improve<'a>(
     } else {
         let level = |at: &usize| disks[*at].level_with(it);
         let best = fitting.min_by(|one, other| level(one).total_cmp(&level(other)));
+        let is_worth_it =
+            it.weight > 0 && (matches!(measure, DiskMeasure::Bytes) || level(&old) >= BUSY_RATE);
         best.filter(|new| {
-            it.weight > 0 && level(new) <= most && level(new) + mean * TOLERANCE < level(&old)
+            is_worth_it && level(new) <= most && level(new) + mean * TOLERANCE < level(&old)
         })
     };
     if let Some(new) = better {
@@ -241,5 +257,12 @@ mod tests {
         assert_eq!([moves(dir(1, 1_000, Vec::new())), moves(dir(1, 200, Vec::new()))], [3, 1]);
         let coming = (0..3).map(|index| LogSize { is_future: true, ..log(0, index, 1) });
         assert_eq!(moves(dir(1, 1_000, coming.collect())), 0);
+        let coming = vec![LogSize { is_future: true, ..log(0, 0, 1) }];
+        assert_eq!(moves(dir(1, 200, coming)), 0, "the first copy needs the room");
+        let trickle = (0..6).map(|index| (("0".into(), index), 23)).collect();
+        assert_eq!(
+            plan(&[full, dir(1, 1_000, Vec::new())], DiskMeasure::Rates(&trickle), |_| true),
+            []
+        );
     }
 }

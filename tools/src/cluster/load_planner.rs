@@ -13,10 +13,13 @@ use super::{
     shard_map::ShardMap,
 };
 
-/// The share of a shard's pressure that a change must gain, beyond the work that it shifts. Rates
-/// vary, and a copy is expensive.
+/// The share of a shard's or a broker's work that a change must gain, beyond the work that it
+/// shifts. Rates vary, and a copy is expensive.
 const LEADER_TOLERANCE: f64 = 0.1;
 const COPY_TOLERANCE: f64 = 0.25;
+
+/// A broker with less work than this is not worth a copy.
+const BUSY: Work = Work::new(0, 1_000_000, 0);
 
 /// The work of each partition at its leader, per second.
 pub type Rates = BTreeMap<Partition, Work>;
@@ -113,7 +116,12 @@ impl<'a> LoadPlanner<'a> {
     ) -> Option<i32> {
         let pressures = candidates.iter().map(|it| (*it, self.pressure(id, *it, work)));
         let (to, pressure) = pressures.min_by(|one, other| one.1.total_cmp(&other.1))?;
-        (work > 0.0 && pressure < self.pressure(id, from, -work) * (1.0 - tolerance)).then(|| {
+        let relieves = |shard: fn(u16) -> Option<u16>| {
+            let load = |broker| self.load(broker, shard(self.shards.shard(id, broker)));
+            load(to) + work < load(from) * (1.0 - tolerance)
+        };
+        let is_gain = work > 0.0 && pressure < self.pressure(id, from, -work);
+        (is_gain && (relieves(Some) || relieves(|_| None))).then(|| {
             self.add(id, from, -work);
             self.add(id, to, work);
             to
@@ -140,6 +148,9 @@ impl<'a> LoadPlanner<'a> {
         let mut replicas = self.assignment.get(id).cloned().unwrap_or_default();
         let brokers = self.brokers;
         for (rank, old) in replicas.clone().into_iter().enumerate() {
+            if self.load(old, None) < BUSY.cost_ns() as f64 {
+                continue;
+            }
             let rack = |broker: &i32| brokers.get(broker).map(|it| &it.rack);
             let crowding = |broker| {
                 replicas.iter().filter(|it| **it != old && rack(it) == rack(broker)).count()
@@ -206,6 +217,18 @@ mod tests {
         assert_eq!(*balanced(&brokers, &shards, &even, &before).assignment(), before);
         let planner = balanced(&brokers, &shards, &skewed, &before);
         assert!((0..4).all(|it| (planner.shares(it)[0] - 0.25).abs() < 0.01));
+    }
+
+    #[test]
+    fn a_few_busy_partitions_leave_a_broker_with_many_shards_and_quiet_ones_stay() {
+        let brokers = brokers(3, 1);
+        let shards = ShardMap::new((0..3).map(|id| (id, 128)).collect(), BTreeMap::new());
+        let before: Assignment = (0..3).map(|it| (("t".into(), it), vec![0])).collect();
+        for (bytes, used) in [(23, 1), (9_000_000, 3)] {
+            let rates = before.keys().map(|id| (id.clone(), Work::new(1, bytes, 0))).collect();
+            let planner = balanced(&brokers, &shards, &rates, &before);
+            assert_eq!(BTreeSet::from_iter(planner.assignment().values()).len(), used);
+        }
     }
 
     #[test]

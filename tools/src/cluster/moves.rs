@@ -164,7 +164,7 @@ impl Moving {
                 return Err(Failure::line("other reassignments are in progress"));
             }
             let topics = targets.keys().chain(layout.moving.keys()).map(|id| &*id.0);
-            throttle::clear(admin, &now, &topics.collect::<BTreeSet<_>>())
+            throttle::clear_between_brokers(admin, &now, &topics.collect::<BTreeSet<_>>())
         });
         if cleared.is_err() {
             millrace_engine::notice!(

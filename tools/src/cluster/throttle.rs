@@ -55,8 +55,18 @@ pub fn clear_for_log_dirs(admin: &mut Admin, layout: &Layout) -> Outcome {
 
 /// Removes the rates of all online brokers, and the lists of those of `topics` that still exist.
 pub fn clear(admin: &mut Admin, layout: &Layout, topics: &BTreeSet<&str>) -> Outcome {
+    clear_for_log_dirs(admin, layout)?;
+    clear_between_brokers(admin, layout, topics)
+}
+
+/// The same, but moves between log directories keep their limit.
+pub fn clear_between_brokers(
+    admin: &mut Admin,
+    layout: &Layout,
+    topics: &BTreeSet<&str>,
+) -> Outcome {
     let delete = |name: &str| AlterOp::Delete(name.to_owned());
-    alter_brokers(admin, layout, &[RATES[0], RATES[1], LOG_DIR_RATE].map(delete))?;
+    alter_brokers(admin, layout, &RATES.map(delete))?;
     for topic in topics.iter().filter(|it| layout.partitions.contains_key(&((**it).into(), 0))) {
         admin.alter_configs(&Resource::Topic((*topic).to_owned()), &REPLICAS.map(delete))?;
     }

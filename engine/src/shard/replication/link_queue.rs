@@ -140,6 +140,7 @@ impl LinkQueue {
     /// made progress on any link since `recent_ns`.
     pub(super) fn tick(&mut self, is_stalled: bool, recent_ns: u64) -> Option<u64> {
         let since_ns = self.turns.tick(is_stalled)?;
+        self.turns.end_wait_if_still(recent_ns);
         (!is_stalled && self.turns.shared().progress_ns() >= recent_ns).then_some(since_ns)
     }
 

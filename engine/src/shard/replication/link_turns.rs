@@ -102,6 +102,13 @@ impl LinkTurns {
         self.turn.map(|it| it.since_ns)
     }
 
+    /// Lets the turn come if nothing has left the shared queue since `recent_ns`. Steady commits on
+    /// many links can keep it full without a single step.
+    pub(super) fn end_wait_if_still(&mut self, recent_ns: u64) {
+        let is_still = |it: &&mut Turn| it.since_ns.max(self.shared.progress_ns()) < recent_ns;
+        self.turn.iter_mut().filter(is_still).for_each(|it| it.position = 0);
+    }
+
     fn count(&mut self) {
         let in_flight = if self.is_stalled { 0 } else { self.bytes };
         let bytes = in_flight + self.turn.map_or(0, |_| self.turn_bytes);
@@ -145,6 +152,9 @@ mod tests {
         third.send(MIB, MIB);
         third.tick(true);
         assert!(first.take_turn(|| 5), "a stalled link does not count");
+        assert!(!second.take_turn(|| 6));
+        second.end_wait_if_still(7);
+        assert!(second.take_turn(|| 7), "the queue has stood still");
         drop((first, second, third));
         assert_eq!(shared.ahead_of(shared.tail()), 0);
     }

@@ -126,7 +126,9 @@ fn balance_evens_out_the_disks_of_a_broker_by_count_bytes_and_load() {
     }
     crowd(&broker, "orders");
     eventually("the busy partitions are on different disks", || {
-        (0..3).for_each(|it| _ = connection.produce("orders", it, &[7; 500_000]).expect("stored"));
+        (0..9).for_each(|it| {
+            _ = connection.produce("orders", it % 3, &[7; 900_000]).expect("stored")
+        });
         json(&broker, "cluster balance --by load");
         let is_busy =
             |name: &&String| ["orders-0", "orders-1", "orders-2"].contains(&name.as_str());
