@@ -21,7 +21,8 @@ use crate::{
 /// Print the load of each shard, with its heaviest partition and client
 ///
 /// Rates are per second, over the last five to ten seconds. A shard works both for its connections
-/// and for its partitions.
+/// (REQUESTS/S) and for its partitions (WRITTEN/S and READ/S), which other shards' clients use too.
+/// An operation of a partition is an appended batch or a read.
 #[derive(Debug, Args)]
 pub struct Load {
     #[command(flatten)]
@@ -71,6 +72,9 @@ impl Load {
             }
         }
         layout.nodes.retain(|id, _| self.broker.is_empty() || self.broker.contains(id));
+        for (id, _) in layout.nodes.iter().filter(|it| !it.1.is_online && !it.1.is_decommissioned) {
+            millrace_engine::notice!("millrace: broker {id} is offline, so its load is missing");
+        }
         let mut brokers = Vec::new();
         for (id, mut shards) in read_loads(&mut admin, &layout)? {
             for shard in &mut shards {
@@ -127,6 +131,11 @@ fn size(bytes: u64) -> String {
     HumanBytes(bytes).to_string().replace(' ', "")
 }
 
+/// A client chooses its ID, and a long one would make the whole table unreadable.
+fn shortened(id: &str) -> String {
+    id.char_indices().nth(80).map_or_else(|| id.to_owned(), |(at, _)| format!("{}...", &id[..at]))
+}
+
 fn rate_cells(rate: Work) -> Vec<String> {
     vec![rate.requests.to_string(), size(rate.bytes_in), size(rate.bytes_out)]
 }
@@ -145,7 +154,7 @@ fn shards_table(shards: &[Shard<'_>]) -> Table {
         let of_replicas: Work = replicas.iter().map(|it| it.rate).sum();
         let heaviest = replicas.first().filter(|it| it.rate != Work::default());
         let name = |it: &ClientLoad| {
-            if it.client_id.is_empty() { it.address.clone() } else { it.client_id.clone() }
+            if it.client_id.is_empty() { it.address.clone() } else { shortened(&it.client_id) }
         };
         let cells = vec![
             format!("{cpu_percent}%"),
@@ -183,7 +192,7 @@ fn clients_table(shards: &[Shard<'_>]) -> Table {
     for (shard, it) in
         shards.iter().flat_map(|shard| shard.load.clients.iter().map(move |it| (shard, it)))
     {
-        let names = vec![it.address.clone(), it.user.clone(), it.client_id.clone()];
+        let names = vec![it.address.clone(), it.user.clone(), shortened(&it.client_id)];
         table.row([shard.cells(), rate_cells(it.rate), names].concat());
     }
     table

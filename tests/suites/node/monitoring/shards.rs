@@ -65,5 +65,7 @@ fn a_browser_shows_the_clients_of_a_shard_as_text() {
     browser.click("#shard-loads tbody tr:last-child a");
     browser.wait_for_part("#shard-clients-title", "hard 1");
     assert!(browser.texts("img").is_empty());
+    let topic = Browser::open(&format!("http://{}/#topic=orders&view=partitions", listener.0));
+    topic.wait_for_part("#partitions .name", &broker.data_dir().to_string_lossy());
     assert_eq!(browser.complaints(), serde_json::json!([]));
 }

@@ -28,7 +28,7 @@ function decode(bytes, isCut, fatal) {
 }
 
 /** @type {(text: string, isBlock: boolean) => string} */
-function escaped(text, isBlock) {
+export function escaped(text, isBlock) {
   const names = { "\n": isBlock ? "\n" : "\\n", "\t": isBlock ? "\t" : "\\t", "\r": "\\r" };
   const code = (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, "0")}`;
   return text.replace(HIDDEN, (it) => names[it] ?? code(it));

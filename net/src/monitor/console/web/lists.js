@@ -2,7 +2,7 @@
 
 import { trend } from "./charts.js";
 import { show, span } from "./dom.js";
-import { bar, chip, colour, link, pager, some, table } from "./parts.js";
+import { bar, chip, colour, link, name, pager, some, table } from "./parts.js";
 import { shardLink } from "./shards.js";
 import { NONE, age, bytes, count, rate } from "./units.js";
 

@@ -1,5 +1,6 @@
 // The parts that all views share: node colours, names, links, bars and tables with pages.
 
+import { escaped } from "./contents.js";
 import { html, show, span } from "./dom.js";
 import { count } from "./units.js";
 
@@ -38,7 +39,7 @@ export const colour = (node) =>
 export const chip = (node, isIn = true) =>
   span(`chip ${isIn ? colour(node) : "offline"}`, String(node));
 /** @type {(text: string) => Child} */
-export const name = (text) => html("span", { class: "name", title: text }, text);
+export const name = (text) => html("span", { class: "name", title: text }, escaped(text, true));
 
 /**
  * `parts` are pairs of a class and a share of the width.

@@ -24,9 +24,9 @@ export function drawShards({ shards, chosen }) {
   const busiest = shards.reduce((most, it) => (it.cpu > most.cpu ? it : most), shards[0]);
   const shown = shards.find((it) => String(it.id) === chosen) ?? busiest;
   const heaviest = ([first], text) => (first ? name(text(first)) : NONE);
-  const meter = (it) => bar("meter", "", [[it === shown ? "c1" : "c0", it.cpu]]);
+  const meter = (it) => bar("meter", "", [["c0", it.cpu]]);
   table("shard-loads", [
-    ["Shard", (it) => shardLink(it.id), "left"],
+    ["Shard", (it) => [shardLink(it.id), it === shown ? " (below)" : ""], "left"],
     ["CPU", (it) => [meter(it), `${count(it.cpu * 100)} %`], "left"],
     ["Connections", (it) => count(it.connections)],
     ["Requests/s", (it) => count(it.ofClients.requests)],
@@ -45,7 +45,7 @@ export function drawShards({ shards, chosen }) {
     ["Partition", (it) => String(it.index), "left"],
     ["Role", (it) => (it.isLeader ? "leader" : "follower"), "left"],
     ["Log directory", (it) => name(it.directory), "left"],
-    ...rateColumns("Batches and reads/s"),
+    ...rateColumns("Operations/s"),
   ], shown.partitions);
   show("shard-clients-title", title("clients", shown.clients));
   table("shard-clients", [
