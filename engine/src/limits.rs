@@ -6,6 +6,7 @@ mod acl;
 mod cluster;
 mod compaction;
 mod growth;
+mod heartbeats;
 mod log;
 mod mirror;
 mod overload;
@@ -24,7 +25,7 @@ pub use self::{
     acl::*, cluster::*, compaction::*, log::*, mirror::*, producers::*, responses::*,
     share_groups::*, streams::*, transactions::*,
 };
-pub(crate) use self::{growth::*, overload::*, placement::*, scheduler::*, tier::*};
+pub(crate) use self::{growth::*, heartbeats::*, overload::*, placement::*, scheduler::*, tier::*};
 
 pub use crate::released::limits::*;
 

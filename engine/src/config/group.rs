@@ -90,6 +90,20 @@ impl<'a> GroupValues<'a> {
         i32::try_from(value).unwrap_or(i32::MAX)
     }
 
+    /// The minimum that the operator has set for the heartbeat interval `name`, or else 0. It is
+    /// `None` if the interval itself is set, for the group or for the broker.
+    pub(crate) fn least_interval_ms(self, name: &str) -> Option<i32> {
+        let minimum = match name {
+            "consumer.heartbeat.interval.ms" => "group.consumer.min.heartbeat.interval.ms",
+            "share.heartbeat.interval.ms" => "group.share.min.heartbeat.interval.ms",
+            _ => "group.streams.min.heartbeat.interval.ms",
+        };
+        let (given, of_broker) =
+            (self.broker.given_texts(), definition_of(name)?.synonyms.first()?);
+        let is_set = self.overrides.contains_key(name) || given.contains_key(of_broker.name);
+        (!is_set).then(|| given.get(minimum).and_then(|it| it.parse().ok()).unwrap_or(0))
+    }
+
     pub(super) fn text(self, name: &str) -> String {
         self.value(name).map(|value| value.to_string()).unwrap_or_default()
     }

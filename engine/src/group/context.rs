@@ -4,6 +4,7 @@ use super::{
     actions::Actions,
     call::{GroupResponse, Refusal},
     memory::Memory,
+    pace::Pace,
     topics::{GroupTimes, View},
 };
 use crate::{
@@ -15,6 +16,7 @@ use crate::{
 pub(super) struct Context<'a> {
     pub(super) settings: &'a Settings,
     pub(super) memory: &'a Memory,
+    pub(super) pace: &'a Pace,
     pub(super) now: Now,
     pub(super) view: &'a View,
     pub(super) out: &'a mut Actions,

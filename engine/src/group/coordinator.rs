@@ -20,6 +20,7 @@ use super::{
     context::Context,
     entry::{Entry, Group},
     memory::Memory,
+    pace::Pace,
     record::{self, RecordError, Stored},
     share, streams,
     topics::{Topics, View},
@@ -38,6 +39,7 @@ use crate::{
 pub struct Coordinator {
     settings: Settings,
     memory: Memory,
+    pace: Pace,
     view: View,
     groups: BTreeMap<String, Entry>,
     /// The groups for which each producer has committed offsets in its open transaction.
@@ -70,6 +72,11 @@ impl Coordinator {
     #[must_use]
     pub fn sharing(self, memory: Memory) -> Self {
         Self { memory, ..self }
+    }
+
+    /// The same, whose members share a rate of heartbeats with those of others.
+    pub(crate) fn pacing(self, pace: Pace) -> Self {
+        Self { pace, ..self }
     }
 
     /// Takes a record of the log; all of them, in order, before anything else.
@@ -166,9 +173,10 @@ impl Coordinator {
         self.began_ms = now.wall_ms;
         for id in std::mem::take(&mut self.to_begin) {
             let Some(entry) = self.groups.get_mut(&id) else { continue };
-            let (settings, memory, view) = (&self.settings, &self.memory, &self.view);
+            let (settings, memory, pace, view) =
+                (&self.settings, &self.memory, &self.pace, &self.view);
             let out = &mut Actions::default();
-            entry.begin_sessions(&Context { settings, memory, now, view, out });
+            entry.begin_sessions(&Context { settings, memory, pace, now, view, out });
             self.settle(&id);
         }
     }
@@ -264,8 +272,8 @@ impl Coordinator {
     ) -> Option<T> {
         self.complete_group_deletion(id, out);
         let entry = self.groups.get_mut(id)?;
-        let (settings, memory, view) = (&self.settings, &self.memory, &self.view);
-        let mut context = Context { settings, memory, now, view, out };
+        let (settings, memory, pace, view) = (&self.settings, &self.memory, &self.pace, &self.view);
+        let mut context = Context { settings, memory, pace, now, view, out };
         let (before, _) = entry.generation_and_size();
         let was = (entry.is_unborn(), entry.is_empty());
         let result = work(entry, &mut context);

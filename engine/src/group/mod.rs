@@ -20,6 +20,7 @@ mod member;
 mod members;
 mod memory;
 mod offsets;
+pub(crate) mod pace;
 pub mod record;
 mod request;
 pub(crate) mod restored;

@@ -56,6 +56,12 @@ pub trait Topics: Debug + Send + Sync {
     fn setting(&self, _group: &str, _name: &str) -> Option<i32> {
         None
     }
+
+    /// The least value that the coordinator may choose for the heartbeat interval with the setting
+    /// `name`. `None` means that the interval of `group` is fixed.
+    fn least_interval_ms(&self, _group: &str, _name: &str) -> Option<i32> {
+        None
+    }
 }
 
 /// The topics as the groups of one coordinator are shown them; none where it was told of none.

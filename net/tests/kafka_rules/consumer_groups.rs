@@ -62,7 +62,7 @@ fn a_member_is_told_its_partitions_and_when_to_speak() {
             assert_eq!(response.error_code, 0, "{:?}", response.error_message);
             (response.member_id.as_ref().map(ToString::to_string), response.heartbeat_interval_ms)
         });
-        assert_eq!(told, (Some("m".to_owned()), 5_000));
+        assert_eq!(told, (Some("m".to_owned()), 100));
         assert_eq!(beat(&link, version, &alive(&group, "m", 1)), (0, 1, None));
         assert_eq!(beat(&link, version, &joining(&group, "m")), (0, 1, Some(4)));
         assert_eq!(beat(&link, version, &alive(&group, "m", -1)), (0, -1, None));

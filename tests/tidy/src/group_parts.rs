@@ -3,7 +3,7 @@
 use super::{Finding, Source, log_parts::check_order};
 
 /// Each part may import only from the parts before it.
-const PARTS: [&str; 24] = [
+const PARTS: [&str; 25] = [
     "state",
     "values",
     "subscription",
@@ -11,6 +11,7 @@ const PARTS: [&str; 24] = [
     "assignor",
     "record",
     "memory",
+    "pace",
     "call",
     "work",
     "actions",

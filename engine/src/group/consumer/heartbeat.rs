@@ -57,7 +57,8 @@ impl Group {
         });
         let Progress { epoch, assigned, .. } = self.members.member(id).progress();
         let (epoch, assignment) = (*epoch, (asks || has_others).then(|| assigned.clone()));
-        let heartbeat_interval_ms = times.heartbeat_interval_ms;
+        let configured = ("consumer.heartbeat.interval.ms", times.heartbeat_interval_ms);
+        let heartbeat_interval_ms = self.members.next_interval_ms(id, configured, context);
         Ok(HeartbeatResponse { member_id, epoch, heartbeat_interval_ms, assignment })
     }
 

@@ -54,9 +54,10 @@ impl Coordinator {
             }
             let entry = self.groups.get_mut(&id).expect("a forgotten group is not checked");
             (count, bytes) = (count + 1, bytes + entry.offsets_bytes());
-            let (settings, memory, view) = (&self.settings, &self.memory, &self.view);
+            let (settings, memory, pace, view) =
+                (&self.settings, &self.memory, &self.pace, &self.view);
             let next_ms =
-                entry.expire_offsets(most, &mut Context { settings, memory, now, view, out });
+                entry.expire_offsets(most, &mut Context { settings, memory, pace, now, view, out });
             self.expiries.set(&id, entry, next_ms);
             if entry.is_over() {
                 entry.erase_members(&mut out.records);

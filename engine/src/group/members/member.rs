@@ -6,6 +6,7 @@ use super::{Protocol, Units, assignment_epochs::AssignmentEpochs};
 use crate::group::{
     call::{Refusal, consumer::epoch},
     memory::{Held, Memory},
+    pace::Seat,
     record::consumer::Phase,
 };
 
@@ -69,6 +70,7 @@ pub(in crate::group) struct Member<P: Protocol> {
     expires_at_ms: u64,
     revoke_by_ms: Option<u64>,
     held: Held,
+    pub(super) seat: Seat,
     pub(in crate::group) local: P::Local,
 }
 
@@ -81,6 +83,7 @@ impl<P: Protocol> Member<P> {
             expires_at_ms: u64::MAX,
             revoke_by_ms: None,
             held: Held::default(),
+            seat: Seat::default(),
             local: P::Local::default(),
         }
     }

@@ -90,6 +90,8 @@ pub(super) struct Members<P: Protocol> {
     by_id: BTreeMap<Arc<str>, Member<P>>,
     /// No member is due before this time, in monotonic ms.
     next_due_ms: u64,
+    /// The group epoch at the last heartbeat, and until when the group counts as changing.
+    changing: (i32, u64),
     /// The group epoch that the targets were computed for.
     target_epoch: i32,
     /// A member with an empty target may be missing.
@@ -107,6 +109,7 @@ impl<P: Protocol> Members<P> {
             epoch: 0,
             by_id: BTreeMap::new(),
             next_due_ms: u64::MAX,
+            changing: (0, 0),
             target_epoch: 0,
             targets: BTreeMap::new(),
             awaited: None,
@@ -216,6 +219,7 @@ impl<P: Protocol> Members<P> {
 
     /// Starts the sessions of the replayed members. [`Members::count_all`] counts their memory.
     pub(super) fn begin(&mut self, now_ms: u64, session_timeout_ms: i32) {
+        self.changing = (self.epoch, 0);
         for id in self.by_id.keys().cloned().collect::<Vec<_>>() {
             self.own(&id);
             self.update(&id, |member| {

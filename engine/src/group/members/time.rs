@@ -1,4 +1,4 @@
-//! The deadlines of members.
+//! The deadlines of members, and the intervals of their heartbeats.
 //!
 //! Each heartbeat postpones a deadline. So the group only keeps a time before which nobody is due,
 //! and checks all members when that time has come.
@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use super::{Member, Members, Protocol};
+use crate::{group::context::Context, limits::GROUP_CHANGING_MS};
 
 impl<P: Protocol> Members<P> {
     /// Changes a member's session or local state, and notes its deadline if that is now earlier.
@@ -13,6 +14,28 @@ impl<P: Protocol> Members<P> {
         let member = self.by_id.get_mut(id).expect("was checked to be a member");
         change(member);
         self.next_due_ms = self.next_due_ms.min(member.due_ms());
+    }
+
+    /// The time until a member's next heartbeat. The group setting `name` is `configured_ms`, which
+    /// is only the longest interval unless the operator has set it.
+    pub(in crate::group) fn next_interval_ms(
+        &mut self,
+        id: &str,
+        (name, configured_ms): (&str, i32),
+        context: &Context<'_>,
+    ) -> i32 {
+        let now_ms = context.now.monotonic_ms;
+        if self.changing.0 != self.epoch {
+            self.changing = (self.epoch, now_ms + GROUP_CHANGING_MS);
+        }
+        let least_ms = context.view.topics().and_then(|it| it.least_interval_ms(&self.group, name));
+        let member = self.by_id.get_mut(id).expect("was checked to be a member");
+        let Some(least_ms) = least_ms else {
+            member.seat = Default::default();
+            return configured_ms;
+        };
+        let is_changing = now_ms < self.changing.1 || !member.progress().has_reached(self.epoch);
+        context.pace.interval_ms(&mut member.seat, is_changing, least_ms..=configured_ms)
     }
 
     /// The members that have missed a deadline. The caller must remove them.

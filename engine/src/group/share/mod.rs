@@ -38,6 +38,7 @@ use super::{
 };
 use crate::types::TopicId;
 
+const HEARTBEAT_INTERVAL: &str = "share.heartbeat.interval.ms";
 const SESSION_TIMEOUT: &str = "share.session.timeout.ms";
 
 /// See the module.
@@ -116,7 +117,7 @@ impl Group {
             Some(member) => member.progress().check_epoch(sent, Some(&nothing))?,
         }
         let timeout_ms = context.setting(group, SESSION_TIMEOUT);
-        let heartbeat_interval_ms = context.setting(group, "share.heartbeat.interval.ms");
+        let configured = (HEARTBEAT_INTERVAL, context.setting(group, HEARTBEAT_INTERVAL));
         let (asks, before) = (request.topics.is_some(), self.members.get(id).map(Member::profile));
         let profile = profile_of(request, before.cloned().unwrap_or_default());
         self.members.check_profile(id, before, &profile, context)?;
@@ -140,6 +141,7 @@ impl Group {
         let has_missed_response = sent != self.members.member(id).progress().epoch;
         let has_changed = self.members.reconcile(id, &report, context);
         self.members.update(id, |member| member.heard_of(context.now.monotonic_ms, timeout_ms));
+        let heartbeat_interval_ms = self.members.next_interval_ms(id, configured, context);
         let progress = self.members.member(id).progress();
         let is_told = asks || has_changed || has_missed_response;
         let (epoch, assignment) = (progress.epoch, is_told.then(|| progress.assigned.clone()));

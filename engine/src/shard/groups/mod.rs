@@ -35,7 +35,9 @@ use crate::{
     group::{
         Actions, Coordinator, GroupRequest, Memory, OFFSETS_TOPIC, Rebalance, Settings,
         call::{Call, GroupResponse, Outcome, Refusal},
-        check_expression, partition_of,
+        check_expression,
+        pace::Pace,
+        partition_of,
         share::call::LogEnds,
     },
     io::{Env, buf::Pool},
@@ -50,6 +52,7 @@ pub(super) struct Coordinators<E: Env> {
     settings: Settings,
     /// The memory that the members of all these groups use.
     memory: Memory,
+    pace: Pace,
     /// The first metadata of this process.
     first_image: OnceCell<Arc<Image>>,
     drivers: RefCell<BTreeMap<TopicPartition, GroupDriver<E>>>,
@@ -65,6 +68,7 @@ impl<E: Env> Coordinators<E> {
         Self {
             settings,
             memory: Memory::with_bounds(limits.group_members_bytes, limits.group_offsets_bytes),
+            pace: Pace::default(),
             first_image: OnceCell::new(),
             drivers: RefCell::default(),
             log_ends: RefCell::default(),
@@ -82,7 +86,7 @@ impl<E: Env> Coordinators<E> {
 
     /// Creates a coordinator without groups.
     fn make(&self) -> Coordinator {
-        Coordinator::new(self.settings).sharing(self.memory.clone())
+        Coordinator::new(self.settings).sharing(self.memory.clone()).pacing(self.pace.clone())
     }
 
     /// The metadata is `image` now. The first one is remembered: offsets that a log holds for

@@ -43,6 +43,10 @@ impl Topics for Image {
         Some(self.group_values(group).number(name))
     }
 
+    fn least_interval_ms(&self, group: &str, name: &str) -> Option<i32> {
+        self.group_values(group).least_interval_ms(name)
+    }
+
     fn times_of(&self, group: &str) -> Option<GroupTimes> {
         self.group_overrides(group)?;
         let settings = self.group_settings(group);

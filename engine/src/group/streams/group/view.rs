@@ -31,11 +31,15 @@ impl Group {
     }
 
     pub(super) fn response(
-        &self,
+        &mut self,
         request: &Heartbeat,
         has_new_tasks: bool,
         context: &Context<'_>,
     ) -> HeartbeatResponse {
+        let name = "streams.heartbeat.interval.ms";
+        let configured = (name, context.setting(self.members.group(), name));
+        let heartbeat_interval_ms =
+            self.members.next_interval_ms(&request.member_id, configured, context);
         let member = self.members.member(&request.member_id);
         let (group, assigned) = (self.members.group(), &member.progress().assigned);
         // A member that reports other tasks may have missed a response.
@@ -46,7 +50,7 @@ impl Group {
             || (request.epoch == epoch::JOIN && request.endpoints_epoch != 0);
         HeartbeatResponse {
             epoch: member.progress().epoch,
-            heartbeat_interval_ms: context.setting(group, "streams.heartbeat.interval.ms"),
+            heartbeat_interval_ms,
             task_offset_interval_ms: context.setting(group, "streams.task.offset.interval.ms"),
             acceptable_recovery_lag: context
                 .setting(group, "streams.acceptable.recovery.lag")

@@ -42,7 +42,7 @@ struct Options {
 }
 
 /// What both are started with, beside their address.
-const SETTINGS: [(&str, &str); 18] = [
+const SETTINGS: [(&str, &str); 21] = [
     ("process.roles", "broker,controller"),
     ("node.id", "1"),
     ("transaction.state.log.replication.factor", "1"),
@@ -55,6 +55,10 @@ const SETTINGS: [(&str, &str); 18] = [
     ("offsets.topic.num.partitions", "1"),
     ("offsets.topic.replication.factor", "1"),
     ("group.initial.rebalance.delay.ms", "0"),
+    // Millrace chooses the intervals that are not set.
+    ("group.consumer.heartbeat.interval.ms", "5000"),
+    ("group.share.heartbeat.interval.ms", "5000"),
+    ("group.streams.heartbeat.interval.ms", "5000"),
     // Kafka assigns once a second since 4.3, and otherwise while it answers.
     ("group.consumer.assignment.interval.ms", "0"),
     ("group.share.assignment.interval.ms", "0"),
