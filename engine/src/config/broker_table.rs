@@ -113,7 +113,8 @@ const KAFKA: &[Definition] = &[
         "The server-side assignors for groups that use the consumer protocol. The first is the \
          default."),
     row("group.consumer.heartbeat.interval.ms", Rule::Integer(Int, 1, INT_MAX), Some("5000"),
-        "The heartbeat interval for members that use the consumer protocol."),
+        "The heartbeat interval for members that use the consumer protocol. \
+         If it is not set, the coordinator chooses an interval up to the default."),
     row("group.consumer.max.heartbeat.interval.ms", Rule::Integer(Int, 1, INT_MAX), Some("15000"),
         "The maximum for the group setting `consumer.heartbeat.interval.ms`."),
     row("group.consumer.max.session.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("60000"),
@@ -145,7 +146,8 @@ const KAFKA: &[Definition] = &[
     row("group.share.delivery.count.limit", Rule::Integer(Int, 2, 10), Some("5"),
         "How often a share group delivers a record at most."),
     row("group.share.heartbeat.interval.ms", Rule::Integer(Int, 1, INT_MAX), Some("5000"),
-        "The heartbeat interval for the members of a share group."),
+        "The heartbeat interval for the members of a share group. \
+         If it is not set, the coordinator chooses an interval up to the default."),
     row("group.share.max.delivery.count.limit", Rule::Integer(Int, 5, 25), Some("10"),
         "The maximum for the group setting `share.delivery.count.limit`."),
     row("group.share.max.heartbeat.interval.ms", Rule::Integer(Int, 1, INT_MAX), Some("15000"),
@@ -183,7 +185,8 @@ const KAFKA: &[Definition] = &[
     row("group.streams.assignment.interval.ms", Rule::Integer(Int, 0, INT_MAX), Some("1000"),
         "The minimum time between two assignments of a streams group."),
     row("group.streams.heartbeat.interval.ms", Rule::Integer(Int, 1, INT_MAX), Some("5000"),
-        "The heartbeat interval for the members of a streams group."),
+        "The heartbeat interval for the members of a streams group. \
+         If it is not set, the coordinator chooses an interval up to the default."),
     row("group.streams.initial.rebalance.delay.ms", Rule::Integer(Int, 0, INT_MAX), Some("3000"),
         "How long the first assignment of an empty streams group waits for more members."),
     row("group.streams.max.assignment.interval.ms", Rule::Integer(Int, 0, INT_MAX), Some("15000"),
@@ -477,7 +480,8 @@ const KAFKA: &[Definition] = &[
         "The largest push of a client's metrics, after decompression."),
     row("transaction.abort.timed.out.transaction.cleanup.interval.ms",
         Rule::Integer(Int, 1, INT_MAX), Some("10000"),
-        "How often the coordinator aborts transactions that have exceeded their timeout."),
+        "The longest time between two checks for transactions that have timed out. \
+         The coordinator also checks when a timeout ends."),
     row("transaction.max.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("900000"),
         "The largest `transaction.timeout.ms` that a producer may ask for."),
     row("transaction.remove.expired.transaction.cleanup.interval.ms",

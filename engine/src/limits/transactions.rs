@@ -16,6 +16,10 @@ pub(crate) const ABORTED_CHUNK_ENTRIES: usize = 1_024;
 /// gets CONCURRENT_TRANSACTIONS.
 pub const TRANSACTION_HOLD_MS: u64 = 1_000;
 
+/// The least time for which a check for timeouts is planned ahead, in milliseconds. Transactions
+/// that time out close together then share their writes.
+pub(crate) const TRANSACTION_TIMEOUT_GAP_MS: u64 = 100;
+
 /// Requests that wait for markers at one coordinator.
 pub const TRANSACTION_CALLS_HELD: usize = 10_000;
 

@@ -20,8 +20,8 @@ use crate::{
         record::{Record, RecordError},
     },
     limits::{
-        LISTED_AT_A_TIME, TRANSACTION_CALLS_HELD, TRANSACTION_HOLD_MS, TRANSACTIONAL_ID_BYTES,
-        TRANSACTIONAL_IDS_EXPIRED_AT_ONCE,
+        LISTED_AT_A_TIME, TRANSACTION_CALLS_HELD, TRANSACTION_HOLD_MS, TRANSACTION_TIMEOUT_GAP_MS,
+        TRANSACTIONAL_ID_BYTES, TRANSACTIONAL_IDS_EXPIRED_AT_ONCE,
     },
     planted::{AnyBug, is_planted},
     types::{ProducerId, ProducerIdAndEpoch},
@@ -130,6 +130,7 @@ impl Coordinator {
     pub fn begin(&mut self, now: Now) -> Actions {
         self.next_timeout_check_ms = now.monotonic_ms + self.settings.timeout_check_interval_ms;
         self.next_expiry_check_ms = now.monotonic_ms + self.settings.expiry_check_interval_ms;
+        self.plan_timeout_check(now);
         let markers =
             self.timers.open().iter().filter_map(|(_, id)| markers_of(id, &self.transactions[id]));
         let mut out = Actions { markers: markers.collect(), ..Actions::default() };
@@ -283,6 +284,15 @@ impl Coordinator {
         out.records.push(record::encode(id, Some(&next)));
         out.markers.extend(markers_of(id, &next));
         self.set(id, Some(next));
+        self.plan_timeout_check(now);
+    }
+
+    /// Moves the next check forward to the first timeout.
+    fn plan_timeout_check(&mut self, now: Now) {
+        let Some(at_ms) = self.timers.first_timeout_ms() else { return };
+        let left_ms = u64::try_from(at_ms.saturating_sub(now.wall_ms)).unwrap_or(0);
+        let due_ms = now.monotonic_ms.saturating_add(left_ms.max(TRANSACTION_TIMEOUT_GAP_MS));
+        self.next_timeout_check_ms = self.next_timeout_check_ms.min(due_ms);
     }
 
     fn set(&mut self, id: &Arc<str>, next: Option<Transaction>) {
@@ -327,6 +337,7 @@ impl Coordinator {
         if self.next_timeout_check_ms <= now.monotonic_ms {
             self.next_timeout_check_ms = now.monotonic_ms + self.settings.timeout_check_interval_ms;
             self.abort_timed_out(now, &mut out);
+            self.plan_timeout_check(now);
         }
         if self.next_expiry_check_ms <= now.monotonic_ms {
             self.next_expiry_check_ms = now.monotonic_ms + self.settings.expiry_check_interval_ms;

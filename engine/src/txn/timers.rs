@@ -46,6 +46,11 @@ impl Timers {
         &self.open
     }
 
+    /// The first time at which a transaction has timed out.
+    pub(super) fn first_timeout_ms(&self) -> Option<i64> {
+        self.ongoing.first().map(|it| it.0)
+    }
+
     /// One step's part of the transactions that have timed out at `now_ms`.
     pub(super) fn timed_out(&self, now_ms: i64) -> Vec<Arc<str>> {
         up_to(&self.ongoing, now_ms)

@@ -232,6 +232,21 @@ fn a_transaction_that_times_out_is_aborted_and_cannot_commit() {
 }
 
 #[test]
+fn an_abandoned_transaction_is_aborted_at_its_timeout_and_not_by_a_periodic_check() {
+    let broker =
+        start(&[("transaction.abort.timed.out.transaction.cleanup.interval.ms", "3600000")]);
+    let patient = Writer::new(&broker.bootstrap(), "a");
+    patient.0.begin_transaction().expect("none is open");
+    patient.queue(1, "open").flush();
+    let abandoned = Writer::with_timeout(&broker.bootstrap(), "b", "1000");
+    abandoned.begin("abandoned");
+    let is_aborted = |it: &(i64, i64)| it.0 > 0 && it.0 == it.1;
+    eventually("its marker is written", || end_offsets(broker.address(), FIRST).filter(is_aborted));
+    patient.commit();
+    assert_eq!(values(&broker.bootstrap(), 0, Committed), [""; 0]);
+}
+
+#[test]
 fn offsets_in_a_transaction_are_invisible_and_a_consumer_waits_for_the_commit() {
     let broker = start(&[]);
     let offset = |isolation| group_offset(broker.address(), GROUP, TOPIC, isolation);
