@@ -36,6 +36,16 @@ pub const CLEAN_BACKOFF_MIN_MS: u64 = 10;
 /// The longest time until a change of that interval takes effect.
 pub const CLEAN_BACKOFF_PIECE: Duration = Duration::from_secs(15);
 
+/// The size from which the active segment of a coordinator's log is rolled early, in bytes. A
+/// coordinator loads that much in about 10 ms.
+pub(crate) const EARLY_ROLL_BYTES: u64 = 1 << 20;
+
+/// The pause of a shard between two rounds of such rolls, in nanoseconds.
+pub(crate) const EARLY_ROLL_PAUSE_NS: u64 = 250_000_000;
+
+/// How long compaction waits for such a roll, and for the transactions that are open before it.
+pub(crate) const EARLY_ROLL_WAIT: Duration = Duration::from_secs(1);
+
 // Compaction writes with direct I/O.
 const _: () = assert!(CLEAN_BUFFER_BYTES.is_multiple_of(DIRECT_ALIGNMENT_BYTES));
 

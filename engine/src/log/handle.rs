@@ -27,7 +27,8 @@ use crate::{
         },
         write::{
             append::{self, AppendError, Appended},
-            checkpoint, close, displaced, flush, journal, next_file, producer_expiry, seal,
+            checkpoint, close, displaced, early_roll, flush, journal, next_file, producer_expiry,
+            seal,
         },
     },
     types::{LeaderEpoch, Offset, ProducerId},
@@ -472,6 +473,17 @@ impl<E: Env> Log<E> {
     /// Does the first step of a deletion, so that many logs can share its fsyncs.
     pub(crate) async fn leave_journals(&self) {
         let _the_deletion_reports_it = journal::leave(&self.shared).await;
+    }
+
+    /// Whether the log is compacted, and most of it is in a large active segment.
+    pub(crate) fn is_due_for_early_roll(&self) -> bool {
+        early_roll::is_due(&self.shared.state.borrow())
+    }
+
+    /// Starts to roll the active segment. The future waits without a limit until that segment can
+    /// be compacted.
+    pub(crate) fn roll_early(&self) -> impl Future<Output = ()> + use<E> {
+        early_roll::start(self.shared.clone())
     }
 
     /// Sets `segment.jitter.ms`.

@@ -11,6 +11,7 @@ pub(crate) mod append;
 pub(crate) mod checkpoint;
 pub(crate) mod close;
 pub(crate) mod displaced;
+pub(crate) mod early_roll;
 pub(crate) mod flush;
 pub(crate) mod journal;
 pub(crate) mod next_file;

@@ -86,7 +86,9 @@ fn limit_ms<E: Env>(shared: &Shared<E>, state: &State<E>) -> i64 {
 
 /// Whether the roll of the active segment has been deferred.
 pub(super) fn is_overdue<E: Env>(shared: &Shared<E>, state: &State<E>) -> bool {
-    state.last_segment().size > 0 && span_ms(state) > limit_ms(shared, state)
+    let segment = state.last_segment();
+    let ends_early = state.tasks.next_file.ends_early(segment.base);
+    segment.size > 0 && (ends_early || span_ms(state) > limit_ms(shared, state))
 }
 
 /// Whether the active segment is in the last part of `segment.ms`.

@@ -3,14 +3,17 @@
 //! Logs past `max.compaction.lag.ms` go first. Every due log is compacted once before any is
 //! compacted again, so a log that is always due starves no other. A log that cannot be compacted is
 //! reported once. It is retried at the next check if file descriptors ran out, and after some
-//! minutes if disk space did.
+//! minutes if disk space did. The logs of coordinators do not wait for a check.
 
-use std::{collections::BTreeSet, rc::Rc, time::Duration};
+use std::{collections::BTreeSet, pin::pin, rc::Rc, time::Duration};
 
+use super::coordinator_logs;
 use crate::{
     config::BrokerConfig,
     io::{Env, race},
-    limits::{CLEAN_BACKOFF_MIN_MS, CLEAN_BACKOFF_PIECE, LOGS_SAMPLED_AT_A_TIME},
+    limits::{
+        CLEAN_BACKOFF_MIN_MS, CLEAN_BACKOFF_PIECE, EARLY_ROLL_PAUSE_NS, LOGS_SAMPLED_AT_A_TIME,
+    },
     log::{CleanerLimits, DirtyRatio},
     replica::Leader,
     shard::{
@@ -25,13 +28,24 @@ impl<E: Env> Shard<E> {
     /// there is none, until the shard stops. `rules` says from the broker's settings, which can
     /// change at any time, how long that is and what a cleaning may use.
     pub async fn run_cleaner(self, rules: impl Fn(&BrokerConfig) -> (Duration, CleanerLimits)) {
-        let mut reported = BTreeSet::new();
+        let (mut reported, mut next_roll_ns) = (BTreeSet::new(), 0);
+        let limits = || rules(self.image().config()).1;
         while !self.is_stopping() {
-            let limits = || rules(self.image().config()).1;
-            if self.clean_due(&limits, &mut reported).await {
-                self.env().yield_now().await;
-            } else if race(self.stopped(), self.back_off(&rules)).await.is_some() {
-                return;
+            let due = self.dirty().await;
+            self.inner.context.count_activity(|it| it.compactions_due = due.len() as u64);
+            let due = due.into_iter().map(|it| it.0).collect();
+            let has_advanced = self.clean_due(due, &limits, &mut reported).await;
+            let mut pause = pin!(async {
+                match has_advanced {
+                    true => self.env().yield_now().await,
+                    false => _ = race(self.stopped(), self.back_off(&rules)).await,
+                }
+            });
+            let outgrown = |from_ns| coordinator_logs::next_outgrown(&self, from_ns);
+            while let Some(ids) = race(outgrown(next_roll_ns), pause.as_mut()).await {
+                let rolled = coordinator_logs::roll(&self, ids).await;
+                self.clean_due(rolled, &limits, &mut reported).await;
+                next_roll_ns = self.env().monotonic_ns() + EARLY_ROLL_PAUSE_NS;
             }
         }
     }
@@ -51,16 +65,15 @@ impl<E: Env> Shard<E> {
         }
     }
 
-    /// Cleans each of the logs that are due once. Returns whether one came further by it.
+    /// Cleans each of these logs once if it is due. Returns whether one came further by it.
     async fn clean_due(
         &self,
+        partitions: Vec<Rc<Partition<E>>>,
         limits: &dyn Fn() -> CleanerLimits,
         reported: &mut BTreeSet<TopicPartition>,
     ) -> bool {
         let mut further = false;
-        let dirty = self.dirty().await;
-        self.inner.context.count_activity(|it| it.compactions_due = dirty.len() as u64);
-        for (partition, _) in dirty {
+        for partition in partitions {
             if self.is_stopping() {
                 return false;
             }

@@ -1,6 +1,7 @@
 //! The long-running tasks of a shard, beside the request path.
 
 mod cleaner;
+mod coordinator_logs;
 mod maintenance;
 mod partition_list;
 pub(super) mod scrubber;

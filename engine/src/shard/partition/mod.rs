@@ -48,10 +48,12 @@ use self::{
 use crate::{
     batch::Accepted,
     error::Error,
+    group::OFFSETS_TOPIC,
     io::Env,
     log::{AppendError, Appended, Log, LogOffsets},
     planted::{AnyBug, is_planted},
     shard::{context::Context, failure::Failure, values::produce::Produced},
+    txn::TRANSACTION_STATE_TOPIC,
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
@@ -103,6 +105,8 @@ pub(in crate::shard) struct Partition<E: Env> {
     table: Rc<Table<E>>,
     events: Box<dyn Events<E>>,
     has_follower_fetching: bool,
+    /// Whether a coordinator loads its state from this log.
+    is_of_coordinator: bool,
 }
 
 impl<E: Env> Partition<E> {
@@ -120,7 +124,10 @@ impl<E: Env> Partition<E> {
             "a replica gets its role once it is open"
         );
         table.context().count_partition(directory, 1);
+        let is_of_coordinator = (table.context().image().topic_by_id(id.topic))
+            .is_some_and(|it| [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC].contains(&&*it.name));
         let partition = Rc::new(Self {
+            is_of_coordinator,
             id,
             log: RefCell::new(Rc::new(log)),
             directory: Cell::new(directory),
@@ -403,6 +410,7 @@ impl<E: Env> Partition<E> {
     fn advanced(&self, offsets: &LogOffsets) {
         self.mark_active();
         self.mark_changed();
+        self.note_growth();
         if let Some((end, error)) = self.log().failure_behind() {
             self.fail_behind(end, error.kind().into());
         }

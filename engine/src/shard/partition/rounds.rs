@@ -4,14 +4,17 @@
 //! visit has set a time. It also visits a few others in turn, to notice what no event announces,
 //! such as a file that another program has removed.
 
-use std::cell::{Cell, RefCell};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+};
 
 use super::{Partition, table::Table};
 use crate::{
     config::ExpiryFloor,
     io::Env,
     limits::{IDLE_PARTITIONS_PER_ROUND, LOGS_SAMPLED_AT_A_TIME},
-    shard::values::log_sample::LogSample,
+    shard::{sync::signal::Signal, values::log_sample::LogSample},
     types::TopicPartition,
 };
 
@@ -37,6 +40,9 @@ pub(in crate::shard) struct Rounds {
     next_idle_slot: [Cell<usize>; ROUNDS],
     /// The expiry floor and the number of failed log directories, which affect every partition.
     conditions: Cell<(ExpiryFloor, usize)>,
+    /// The logs of coordinators that are due for an early roll.
+    outgrown: RefCell<BTreeSet<TopicPartition>>,
+    has_outgrown: Signal,
 }
 
 impl Rounds {
@@ -45,6 +51,7 @@ impl Rounds {
         assert!(before.is_none(), "a partition has one slot");
         self.due_ms.borrow_mut().push([AT_ONCE; ROUNDS]);
         self.samples.borrow_mut().push(partition.sample());
+        partition.note_growth();
     }
 
     /// Frees the partition's slot, which the last partition then takes.
@@ -61,6 +68,13 @@ impl Rounds {
     /// Has each round visit every partition.
     pub(in crate::shard) fn mark_all(&self) {
         self.due_ms.borrow_mut().fill([AT_ONCE; ROUNDS]);
+    }
+
+    /// Waits until logs of coordinators are due for an early roll, and takes them.
+    pub(in crate::shard) async fn next_outgrown(&self) -> BTreeSet<TopicPartition> {
+        self.has_outgrown.wait().await;
+        self.has_outgrown.rearm();
+        self.outgrown.take()
     }
 
     fn take_due(&self, round: Round, now_ms: i64) -> Vec<TopicPartition> {
@@ -119,6 +133,15 @@ impl<E: Env> Partition<E> {
     pub(in crate::shard) fn mark_changed(&self) {
         if let Some(slot) = self.slot.get() {
             self.table.rounds().due_ms.borrow_mut()[slot] = [AT_ONCE; ROUNDS];
+        }
+    }
+
+    /// Tells the cleaner if this is a coordinator's log that is due for an early roll.
+    pub(super) fn note_growth(&self) {
+        if self.is_of_coordinator && self.log().is_due_for_early_roll() {
+            let rounds = self.table.rounds();
+            rounds.outgrown.borrow_mut().insert(self.id);
+            rounds.has_outgrown.fire();
         }
     }
 

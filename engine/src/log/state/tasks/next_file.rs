@@ -31,6 +31,8 @@ pub(crate) struct NextFile {
     /// roll was due then.
     failed_during: Option<(Offset, bool)>,
     has_new_deferral: bool,
+    /// The base of the last segment that was to be rolled before it reached a limit.
+    ends_early: Option<Offset>,
     /// `segment.jitter.ms`, for which the released settings of a log have no field.
     jitter_ms: i64,
 }
@@ -42,6 +44,14 @@ impl NextFile {
 
     pub(crate) fn set_jitter_ms(&mut self, jitter_ms: i64) {
         self.jitter_ms = jitter_ms;
+    }
+
+    pub(crate) fn end_early(&mut self, active: Offset) {
+        self.ends_early = Some(active);
+    }
+
+    pub(crate) fn ends_early(&self, active: Offset) -> bool {
+        self.ends_early == Some(active)
     }
 
     /// Notes that a batch goes into a segment that should have been rolled before it.
