@@ -14,6 +14,7 @@ use super::{
     config::ClientConfig,
     diagnosis::with_quorum_state,
     error::{ClientError, Kind, Result},
+    leader_hints::LeaderHint,
     link::Link,
     security::ClientSecurity,
 };
@@ -132,6 +133,11 @@ impl Links {
     #[must_use]
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
+    }
+
+    /// Applies a leader hint to the cached metadata. See [`LeaderHint::apply`].
+    pub(super) fn follow(&mut self, topic: &str, partition: i32, hint: LeaderHint) -> Option<i32> {
+        hint.apply(&mut self.cluster, topic, partition)
     }
 
     /// Drops the cached metadata of all topics.

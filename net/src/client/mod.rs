@@ -18,6 +18,7 @@ pub mod diagnosis;
 pub mod error;
 pub mod group;
 pub mod lag;
+mod leader_hints;
 pub mod link;
 pub mod links;
 pub mod mirror;

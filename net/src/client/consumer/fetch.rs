@@ -16,23 +16,21 @@ use super::{
     outages::Outages,
     positions::{Assigned, Position, Positions},
     session::{self, Changes, Key, Session},
+    topic_ids::TopicIds,
 };
 use crate::{
     client::{
         config::ConsumerConfig,
         error::{ClientError, Result, no_leader},
+        leader_hints::{Hints, LeaderHint},
         link::Link,
         links::{Backoff, Links},
     },
     wire::{
-        ErrorCode, Grouped, Item, Topic,
+        ErrorCode, Grouped, Item,
         fetch::{FetchPartition, FetchRequest, FetchSession, PartitionData},
     },
 };
-
-/// The newest version that names topics; from 13 on they have ids, which a consumer that is told
-/// names does not need.
-pub(in crate::client) const FETCH_VERSION_CAP: i16 = 12;
 
 #[derive(Debug)]
 struct InFlight {
@@ -55,9 +53,15 @@ pub struct Fetches {
     fetchers: BTreeMap<i32, Fetcher>,
     first_backoff_ms: u64,
     backoff: Backoff,
+    /// One backoff after the last look at the cluster.
+    next_look: Instant,
+    /// The time of the look that a failure has made due.
     not_before: Option<Instant>,
     /// Leaders as the last look at the cluster found them.
     leaders: HashMap<(Arc<str>, i32), i32>,
+    /// The refused partitions whose new leaders were named.
+    hints: Vec<(Key, LeaderHint)>,
+    topic_ids: TopicIds,
     stale: bool,
     as_of: Option<Instant>,
     /// What is asked for in vain.
@@ -67,14 +71,18 @@ pub struct Fetches {
 }
 
 impl Fetches {
-    /// None in flight; failures are followed by a wait of `first_backoff_ms` that doubles.
+    /// None in flight. While fetches fail, the time between two looks at the cluster is
+    /// `first_backoff_ms`, and doubles.
     pub fn new(first_backoff_ms: u64) -> Self {
         Self {
             fetchers: BTreeMap::new(),
             first_backoff_ms,
             backoff: Backoff::new(first_backoff_ms),
+            next_look: Instant::now(),
             not_before: None,
             leaders: HashMap::new(),
+            hints: Vec::new(),
+            topic_ids: TopicIds::default(),
             stale: true,
             as_of: None,
             outages: Outages::default(),
@@ -90,6 +98,7 @@ impl Fetches {
         links: &mut Links,
         positions: &mut Positions,
     ) -> Result<()> {
+        self.follow_hints(links)?;
         if self.not_before.is_some_and(|at| Instant::now() < at) {
             // One broker's failure holds up no other.
             self.send_ahead(config, positions);
@@ -110,10 +119,27 @@ impl Fetches {
                 result => result?,
             }
             // Each failure of a link leads here.
-            self.open_links(links)?;
+            self.open_links(links, self.leaders.values().copied().collect())?;
         }
         self.send_ahead(config, positions);
         Ok(())
+    }
+
+    fn follow_hints(&mut self, links: &mut Links) -> Result<()> {
+        if self.hints.is_empty() {
+            return Ok(());
+        }
+        let mut moved = Vec::new();
+        for (key, hint) in std::mem::take(&mut self.hints) {
+            match links.follow(&key.0, key.1, hint) {
+                Some(node) => moved.push((key, node)),
+                None => self.failed(),
+            }
+        }
+        self.leaders.extend(moved.iter().cloned());
+        let opened = self.open_links(links, moved.iter().map(|it| it.1).collect());
+        moved.into_iter().for_each(|(key, node)| self.note_change(node, key));
+        opened
     }
 
     /// Passes each changed partition to its leader's session. No other partition is looked at.
@@ -143,7 +169,15 @@ impl Fetches {
         topics.dedup();
         let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
         let deadline = links.deadline();
-        links.refresh(Some(&names), config.allow_auto_create_topics, deadline)?;
+        let refreshed = links.refresh(Some(&names), config.allow_auto_create_topics, deadline);
+        (self.next_look, self.not_before) = (Instant::now() + self.backoff.next_wait(), None);
+        refreshed?;
+        for name in &topics {
+            let served = links.cluster().topics.get(&**name).filter(|it| !it.partitions.is_empty());
+            if served.is_some_and(|it| self.topic_ids.note(name, it.topic_id)) {
+                self.fetchers.clear();
+            }
+        }
         self.leaders.clear();
         positions.change_all();
         self.fetchers.values_mut().for_each(|it| it.session.change_all());
@@ -173,10 +207,10 @@ impl Fetches {
         Ok(())
     }
 
-    /// Waits a while before the next look at the cluster.
+    /// Makes a look at the cluster due, at once unless the last one was within a backoff.
     fn failed(&mut self) {
         self.stale = true;
-        self.not_before = Some(Instant::now() + self.backoff.next_wait());
+        self.not_before = Some(self.next_look);
     }
 
     fn try_later(&mut self) -> Result<()> {
@@ -195,8 +229,7 @@ impl Fetches {
         }
     }
 
-    fn open_links(&mut self, links: &Links) -> Result<()> {
-        let mut nodes: Vec<i32> = self.leaders.values().copied().collect();
+    fn open_links(&mut self, links: &Links, mut nodes: Vec<i32>) -> Result<()> {
         nodes.sort_unstable();
         nodes.dedup();
         for node in nodes {
@@ -238,7 +271,7 @@ impl Fetches {
             };
             let Some((session, mut changes)) = fetcher.session.next(wanted) else { continue };
             changes.named.sort_by_cached_key(|(key, _)| positions.rank(&key.0, key.1));
-            if let Err(error) = fetcher.send(config, session, &changes) {
+            if let Err(error) = fetcher.send(config, &self.topic_ids, session, &changes) {
                 lost.push((node, error));
             }
         }
@@ -273,9 +306,8 @@ impl Fetches {
         }
         let overdue = self.fetchers.values().filter_map(|it| Some(it.in_flight.as_ref()?.overdue));
         // What has failed is tried again in time, however long other brokers stay silent.
-        let retry = self.not_before.filter(|at| *at > Instant::now());
         let left = overdue
-            .chain(retry)
+            .chain(self.not_before)
             .fold(deadline, Instant::min)
             .saturating_duration_since(Instant::now());
         let sockets = waiting.iter().map(|node| self.fetchers[node].link.as_fd());
@@ -321,13 +353,20 @@ impl Fetches {
             return if error.is_retriable() { self.try_later() } else { Err(error) };
         }
         fetcher.session.answered(response.session_id, in_flight.epoch);
-        let mut topic: Arc<str> = "".into();
+        let (mut topic, hints) =
+            (Arc::<str>::default(), Hints::new(node, &response.node_endpoints));
         for item in response.topics.iter() {
             match item {
-                Item::Topic(next) => topic = (&*next.name).into(),
+                Item::Topic(next) => topic = self.topic_ids.name_of(&next, in_flight.version),
                 Item::Partition(data) => {
                     let key = (topic.clone(), data.index);
                     let Some(asked) = self.fetchers[&node].session.asked(&key) else { continue };
+                    let hint = hints.of(data.current_leader);
+                    if let Some(hint) = hint.filter(|_| !data.error_code.is_none()) {
+                        self.leave_out(&key);
+                        self.hints.push((key, hint));
+                        continue;
+                    }
                     let fetched = self.take_partition(config, positions, key, asked, data)?;
                     received.extend(fetched);
                 }
@@ -387,14 +426,18 @@ impl Fetches {
             ErrorCode::CorruptMessage => Err(error.during(&format!("offset {at}"))),
             _ if error.is_retriable() => {
                 self.outages.note(&key.0, key.1, &error, Instant::now());
-                // The others are fetched on. Asked for with them, this one would be refused at
-                // once each time, and end every wait for records.
-                if let Some(node) = self.leaders.remove(&key) {
-                    self.note_change(node, key);
-                }
+                self.leave_out(&key);
                 self.try_later()
             }
             _ => Err(error),
+        }
+    }
+
+    /// The others are fetched on. Asked for with them, this partition would be refused at once each
+    /// time, and end every wait for records.
+    fn leave_out(&mut self, key: &Key) {
+        if let Some(node) = self.leaders.remove(key) {
+            self.note_change(node, key.clone());
         }
     }
 }
@@ -403,22 +446,23 @@ impl Fetcher {
     fn send(
         &mut self,
         config: &ConsumerConfig,
+        ids: &TopicIds,
         session: FetchSession,
         changes: &Changes,
     ) -> Result<()> {
         let named = changes.named.iter().map(|((topic, index), offset)| {
             (&**topic, FetchPartition::new(*index, *offset, config.max_partition_fetch_bytes))
         });
-        let (topics, partitions) = by_topic(named);
+        let (topics, partitions) = ids.by_topic(named);
         let forgotten = changes.forgotten.iter().map(|(topic, index)| (&**topic, *index));
-        let (forgotten_topics, forgotten) = by_topic(forgotten);
+        let (forgotten_topics, forgotten) = ids.by_topic(forgotten);
         let request = FetchRequest {
             session,
             topics: Grouped::Values { topics: &topics, partitions: &partitions },
             forgotten: Grouped::Values { topics: &forgotten_topics, partitions: &forgotten },
             ..empty_fetch(config)
         };
-        let (id, version) = self.link.send(&request, FETCH_VERSION_CAP)?;
+        let (id, version) = self.link.send(&request, ids.version_cap())?;
         let request_timeout = Duration::from_millis(config.client.request_timeout_ms);
         let overdue = Instant::now() + request_timeout;
         self.in_flight = Some(InFlight { id, version, epoch: session.epoch, overdue });
@@ -448,19 +492,6 @@ pub(in crate::client) fn empty_fetch<'a>(config: &ConsumerConfig) -> FetchReques
     }
 }
 
-/// The form of a request: the topics in a row, each with how many of the entries are its own.
-fn by_topic<'a, P>(named: impl IntoIterator<Item = (&'a str, P)>) -> (Vec<Topic<'a>>, Vec<P>) {
-    let (mut topics, mut entries) = (Vec::<Topic<'a>>::new(), Vec::new());
-    for (topic, entry) in named {
-        entries.push(entry);
-        match topics.last_mut() {
-            Some(last) if last.name == topic => last.partitions += 1,
-            _ => topics.push(Topic { name: topic.into(), partitions: 1, ..Topic::default() }),
-        }
-    }
-    (topics, entries)
-}
-
 fn late() -> ClientError {
     ClientError::new(
         crate::client::error::Kind::TimedOut,
@@ -485,5 +516,17 @@ mod tests {
         fetches.refused(&config, &mut positions, key, 0, code).expect("it may pass");
         let asked: Vec<i32> = fetches.leaders.keys().map(|(_, partition)| *partition).collect();
         assert_eq!((asked, fetches.stale), (vec![0], true));
+    }
+
+    #[test]
+    fn many_refused_partitions_cost_no_more_backoff_than_one() {
+        let config = ConsumerConfig::new("a:1");
+        let (mut fetches, mut positions) = (Fetches::new(100), Positions::default());
+        for partition in 0..12 {
+            let (key, code) = (("t".into(), partition), ErrorCode::NotLeaderOrFollower);
+            fetches.refused(&config, &mut positions, key, 0, code).expect("it may pass");
+        }
+        assert!(fetches.not_before.is_some_and(|at| at <= Instant::now()));
+        assert_eq!(fetches.backoff.next_wait(), Duration::from_millis(100));
     }
 }

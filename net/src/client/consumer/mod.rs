@@ -14,6 +14,7 @@ mod lookups;
 mod outages;
 mod positions;
 mod session;
+mod topic_ids;
 
 use std::{
     collections::VecDeque,
@@ -24,10 +25,11 @@ use std::{
 pub(crate) use decode::Fetched;
 pub use decode::RecordView;
 use fetch::Fetches;
-pub(super) use fetch::{FETCH_VERSION_CAP, empty_fetch};
+pub(super) use fetch::empty_fetch;
 use group::Group;
 use lookups::Lookups;
 use positions::{Position, Positions};
+pub(super) use topic_ids::FETCH_VERSION_CAP;
 
 use super::{
     admin::{ListedOffset, OffsetSpec, list_offset},

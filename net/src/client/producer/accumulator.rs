@@ -99,6 +99,10 @@ struct Queue<O> {
     topic: Arc<str>,
     partition: i32,
     leader: Option<i32>,
+    leader_epoch: i32,
+    /// Whether the batches in flight went to a broker that leads no more. Any batch that overtook
+    /// them would be out of order.
+    is_moving: bool,
     batches: VecDeque<Batch<O>>,
     in_flight: usize,
     records_in_flight: usize,
@@ -190,6 +194,8 @@ impl<O> Accumulator<O> {
             topic,
             partition,
             leader: None,
+            leader_epoch: -1,
+            is_moving: false,
             batches: VecDeque::new(),
             in_flight: 0,
             records_in_flight: 0,
@@ -212,7 +218,12 @@ impl<O> Accumulator<O> {
         let queue = &self.queues[slot];
         let next = queue.batches.get(self.next_of(queue)?)?;
         if let Some(retry_at) = next.retry_at {
-            return Some(retry_at);
+            // The backoff was for the previous leader.
+            return Some(if queue.leader_epoch > next.leader_epoch {
+                next.created
+            } else {
+                retry_at
+            });
         }
         let due = next.closed.is_some() || self.flushes_in_progress > 0 || self.is_crowded();
         Some(if due { next.created } else { next.created + self.linger })
@@ -225,7 +236,7 @@ impl<O> Accumulator<O> {
     /// Place of the batch that is to be sent next, if one may be.
     fn next_of(&self, queue: &Queue<O>) -> Option<usize> {
         visits::note();
-        if self.strict_order && queue.in_flight > 0 {
+        if (self.strict_order || queue.is_moving) && queue.in_flight > 0 {
             return None;
         }
         if !self.idempotent {
@@ -279,6 +290,7 @@ impl<O> Accumulator<O> {
             }
             batch.closed.get_or_insert(now);
             batch.attempts += 1;
+            batch.leader_epoch = queue.leader_epoch;
             queue.in_flight += 1;
             queue.records_in_flight += batch.pending.len();
             self.update_waiting(slot);
@@ -298,8 +310,12 @@ impl<O> Accumulator<O> {
         verdict: Verdict,
     ) -> Option<Done<O>> {
         let slot = batch.slot;
-        self.queues[slot].in_flight -= 1;
-        self.queues[slot].records_in_flight -= batch.pending.len();
+        let queue = &mut self.queues[slot];
+        queue.in_flight -= 1;
+        queue.records_in_flight -= batch.pending.len();
+        let has_moved =
+            matches!(&verdict, Verdict::Refused(it) if it.code() == ErrorCode::NotLeaderOrFollower);
+        queue.is_moving = (queue.is_moving || has_moved) && queue.in_flight > 0;
         self.learn_ratio(&mut batch);
         let done = match verdict {
             Verdict::Appended(appended) => Some(self.succeed(batch, appended)),

@@ -95,6 +95,8 @@ pub struct Batch<O = Callback> {
     pub attempts: u32,
     /// The earliest time for a retry.
     pub retry_at: Option<Instant>,
+    /// The leader epoch of its partition at the last attempt.
+    pub(super) leader_epoch: i32,
     /// Its sequence, once it has one.
     pub stamp: Option<Stamp>,
     /// The broker's error if an attempt was appended without becoming durable.
@@ -131,6 +133,7 @@ impl<O> Batch<O> {
             charged_bytes: 0,
             attempts: 0,
             retry_at: None,
+            leader_epoch: -1,
             stamp: None,
             possibly_stored: None,
             is_transactional: false,

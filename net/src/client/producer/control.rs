@@ -6,7 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{sender, state::Shared};
+use super::{
+    sender,
+    state::{Shared, State},
+};
 use crate::{
     client::{
         error::{ClientError, Result},
@@ -50,6 +53,7 @@ pub fn new_producer_id(links: &mut Links) -> Result<(i64, i16)> {
 
 enum Job {
     Refresh(Vec<Arc<str>>),
+    FollowHints,
     ProducerId,
     Stop,
 }
@@ -70,6 +74,11 @@ pub fn run(shared: Arc<Shared>, links: Links) {
     loop {
         let result = match control.next_job() {
             Job::Refresh(topics) => control.refresh(&topics),
+            // It asks no broker, so it needs no backoff.
+            Job::FollowHints => match control.update_leaders(State::follow_hints) {
+                Ok(()) => continue,
+                failed => failed,
+            },
             Job::ProducerId => control.find_producer_id(),
             Job::Stop => break,
         };
@@ -105,6 +114,9 @@ impl Control {
                 state = self.shared.lock();
                 continue;
             }
+            if !state.hints.is_empty() {
+                return Job::FollowHints;
+            }
             let aged = state.metadata_as_of.is_some_and(|at| now >= at + max_age);
             let wanted = state.metadata_wanted || aged;
             if now >= self.not_before {
@@ -127,8 +139,13 @@ impl Control {
         let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
         let deadline = self.links.deadline();
         self.links.refresh(Some(&names), true, deadline)?;
+        self.update_leaders(|state, links| state.apply(links.cluster()))
+    }
+
+    /// `update` returns the nodes that need a sender.
+    fn update_leaders(&mut self, update: fn(&mut State, &mut Links) -> Vec<i32>) -> Result<()> {
         let mut state = self.shared.lock();
-        let new = state.apply(self.links.cluster());
+        let new = update(&mut state, &mut self.links);
         self.shared.wake_callers(&state);
         self.shared.wake_senders(&state);
         drop(state);

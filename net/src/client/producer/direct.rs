@@ -57,6 +57,8 @@ pub struct DirectProducer<T> {
     done: Vec<Done<T>>,
     /// When leaders, the producer id and the age of batches are looked after next.
     upkeep_at: Instant,
+    /// From when a failure makes it ask for the leaders before that.
+    lookup_from: Instant,
     /// The timestamp in ms that records get, and until when.
     timestamp: (i64, Instant),
     scratch: Vec<u8>,
@@ -95,7 +97,8 @@ impl<T> Responses<T> {
                 if is_sasl_response(&frame) {
                     return Ok(Some(frame));
                 }
-                let answer = ProduceOutcome::take(&frame, &mut self.in_flight)?;
+                let mut answer = ProduceOutcome::take(self.node, &frame, &mut self.in_flight)?;
+                state.hints.extend(answer.hints.drain(..));
                 state.throttle(self.node, answer.throttle_time_ms);
                 let outcomes = answer.outcomes(&state.queues);
                 state.settle(self.node, outcomes, done);
@@ -168,6 +171,7 @@ impl<T> DirectProducer<T> {
             connections: BTreeMap::new(),
             done: Vec::new(),
             upkeep_at: Instant::now(),
+            lookup_from: Instant::now(),
             timestamp: (wall_ms(), Instant::now()),
             scratch: Vec::new(),
         };
@@ -252,7 +256,10 @@ impl<T> DirectProducer<T> {
     /// Only if the kernel fails to poll the sockets.
     pub fn poll(&mut self, until: Instant) -> Result<impl ExactSizeIterator<Item = Done<T>>> {
         let now = Instant::now();
-        if now >= self.upkeep_at {
+        if !self.state.hints.is_empty() {
+            self.leaders.extend(self.state.follow_hints(&mut self.links));
+        }
+        if now >= self.upkeep_at || (self.state.metadata_wanted && now >= self.lookup_from) {
             self.keep_up(now);
         }
         self.state.queues.note_pause(until.saturating_duration_since(now));
@@ -273,6 +280,7 @@ impl<T> DirectProducer<T> {
 
     fn keep_up(&mut self, now: Instant) {
         self.done.extend(self.state.queues.expire(now));
+        let looks_up = self.state.metadata_wanted;
         if let Err(error) = self.ask_cluster()
             && !error.is_retriable()
         {
@@ -280,6 +288,9 @@ impl<T> DirectProducer<T> {
         }
         let pause = Duration::from_millis(self.config.client.retry_backoff_ms.max(1));
         self.upkeep_at = Instant::now() + pause;
+        if looks_up {
+            self.lookup_from = self.upkeep_at;
+        }
     }
 
     /// Only after a failure, not by `metadata.max.age.ms`: records would wait for the answer.

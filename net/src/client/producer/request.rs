@@ -12,6 +12,7 @@ use crate::{
     client::{
         config::ProducerConfig,
         error::{ClientError, Kind, Result},
+        leader_hints::{Hints, LeaderHint},
         link::correlation_id,
     },
     wire::{
@@ -84,14 +85,16 @@ impl<'p> Contents<'p> {
 pub struct ProduceOutcome<O> {
     /// How long the broker asks to be left alone (KIP-219).
     pub throttle_time_ms: i32,
+    /// The new leaders that it names, by topic and partition.
+    pub(super) hints: Vec<((Arc<str>, i32), LeaderHint)>,
     batches: Vec<Batch<O>>,
     verdicts: Vec<(Arc<str>, i32, Verdict)>,
 }
 
 impl<O> ProduceOutcome<O> {
-    /// Takes the first of `in_flight` if `frame` is its answer; else fails with
+    /// Takes the first of `in_flight` if `frame` is its answer from `node`; else fails with
     /// [`invalid_response`].
-    pub fn take(frame: &Chain, in_flight: &mut VecDeque<Request<O>>) -> Result<Self> {
+    pub fn take(node: i32, frame: &Chain, in_flight: &mut VecDeque<Request<O>>) -> Result<Self> {
         let first = in_flight.front().filter(|request| request.id == correlation_id(frame));
         let version = first.ok_or_else(|| invalid_response("unexpected correlation ID"))?.version;
         let (_, response) =
@@ -99,15 +102,18 @@ impl<O> ProduceOutcome<O> {
         let batches = in_flight.pop_front().expect("it was just looked at").batches;
         let mut verdicts = Vec::with_capacity(batches.len());
         let mut topic = Arc::<str>::default();
+        let (named, mut hints) = (Hints::new(node, &response.node_endpoints), Vec::new());
         for item in response.topics.iter() {
             match item {
                 Item::Topic(next) => topic = next.name.into(),
                 Item::Partition(it) => {
-                    verdicts.push((topic.clone(), it.index, verdict(&topic, &it)))
+                    let hint = named.of(it.current_leader);
+                    hints.extend(hint.map(|hint| ((topic.clone(), it.index), hint)));
+                    verdicts.push((topic.clone(), it.index, verdict(&topic, &it)));
                 }
             }
         }
-        Ok(Self { throttle_time_ms: response.throttle_time_ms, batches, verdicts })
+        Ok(Self { throttle_time_ms: response.throttle_time_ms, hints, batches, verdicts })
     }
 
     /// Each batch with the answer for its partition.

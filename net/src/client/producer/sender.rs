@@ -230,10 +230,11 @@ fn receive_one(
     }
     let mut guard = in_flight.lock().unwrap_or_else(PoisonError::into_inner);
     let waiting = guard.as_mut().ok_or_else(|| invalid_response("the connection is closed"))?;
-    let answer = ProduceOutcome::take(&frame, waiting)?;
+    let mut answer = ProduceOutcome::take(node, &frame, waiting)?;
     drop(guard);
     let mut state = shared.lock();
     state.throttle(node, answer.throttle_time_ms);
+    state.hints.extend(answer.hints.drain(..));
     let outcomes = answer.outcomes(&state.queues);
     drop(state);
     shared.settle(node, outcomes);

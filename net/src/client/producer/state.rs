@@ -18,6 +18,8 @@ use crate::client::{
     cluster::Cluster,
     config::ProducerConfig,
     error::{ClientError, Kind},
+    leader_hints::LeaderHint,
+    links::Links,
     partitioner::Partitioner,
     security::ClientSecurity,
 };
@@ -72,6 +74,8 @@ pub struct State<O = Callback> {
     pub nodes: BTreeMap<i32, Node>,
     /// The cluster is to be asked again soon.
     pub metadata_wanted: bool,
+    /// The new leaders that brokers have named, until [`State::follow_hints`].
+    pub(super) hints: BTreeMap<(Arc<str>, i32), LeaderHint>,
     /// When the cluster was last asked.
     pub metadata_as_of: Option<Instant>,
     /// Set at the end: threads return.
@@ -232,7 +236,8 @@ impl Shared {
         let mut state = self.lock();
         state.settle(node, outcomes, &mut done);
         self.wake_senders(&state);
-        let wanted = state.metadata_wanted || state.queues.wants_producer_id();
+        let wanted =
+            state.metadata_wanted || !state.hints.is_empty() || state.queues.wants_producer_id();
         drop(state);
         if wanted {
             self.wake_control();
@@ -260,6 +265,7 @@ impl<O> State<O> {
             topics: BTreeMap::new(),
             nodes: BTreeMap::new(),
             metadata_wanted: false,
+            hints: BTreeMap::new(),
             metadata_as_of: None,
             stopped: false,
             totals: RequestTotals::default(),
@@ -284,7 +290,10 @@ impl<O> State<O> {
             node.sent.pop_front();
         }
         for (batch, verdict) in outcomes {
-            self.metadata_wanted |= hints_at_change(&verdict);
+            if hints_at_change(&verdict) {
+                let (topic, partition) = self.queues.place(batch.slot);
+                self.metadata_wanted |= !self.hints.contains_key(&(topic.clone(), partition));
+            }
             done.extend(self.queues.settle(now, batch, verdict));
         }
         self.queues.fail_rest_of_transaction(done);
@@ -381,6 +390,19 @@ impl<O> State<O> {
         self.topics.get_mut(name).expect("just inserted when it was missing")
     }
 
+    /// Moves partitions to the leaders that brokers have named, and does no I/O. Returns the nodes
+    /// that need a sender.
+    pub(super) fn follow_hints(&mut self, links: &mut Links) -> Vec<i32> {
+        let (mut is_in_doubt, as_of) = (self.metadata_wanted, self.metadata_as_of);
+        for ((topic, partition), hint) in std::mem::take(&mut self.hints) {
+            is_in_doubt |= links.follow(&topic, partition, hint).is_none();
+        }
+        let new = self.apply(links.cluster());
+        self.metadata_wanted |= is_in_doubt;
+        self.metadata_as_of = as_of;
+        new
+    }
+
     /// Takes over who leads what. Returns the nodes that need a sender.
     pub fn apply(&mut self, cluster: &Cluster) -> Vec<i32> {
         for node in self.nodes.values_mut() {
@@ -409,6 +431,7 @@ impl<O> State<O> {
                 };
                 node.slots.push(slot);
                 self.queues.set_leader(slot, Some(partition.leader));
+                self.queues.set_leader_epoch(slot, partition.leader_epoch);
                 topic.available.push(partition.partition);
             }
             leaderless |= topic.slots.is_empty();

@@ -9,6 +9,10 @@ impl<O> Accumulator<O> {
         self.update_waiting(slot);
     }
 
+    pub(crate) fn set_leader_epoch(&mut self, slot: usize, epoch: i32) {
+        self.queues[slot].leader_epoch = epoch;
+    }
+
     /// The slots with batches for `leader`, in a circle that starts at the slot `first`.
     pub(crate) fn waiting_for(&self, leader: i32, first: usize) -> impl Iterator<Item = usize> {
         let between = |from, to| self.waiting.range((Some(leader), from)..(Some(leader), to));
