@@ -218,7 +218,6 @@ impl Consume {
             if let Some(included) = &mut included {
                 included.follow(consumer);
                 if included.is_empty() {
-                    output.flush()?;
                     std::thread::sleep(wait);
                     continue;
                 }
@@ -232,26 +231,21 @@ impl Consume {
                     progress.refuse(record);
                 }
             });
-            let count = match polled {
-                Ok(count) => count,
-                Err(error) => return output.flush().map(|()| Some(error)),
-            };
-            output.bytes(&text)?;
+            if let Err(error) = polled {
+                return Ok(Some(error));
+            }
+            // The next poll may wait, and the reader of a pipe must not wait with it.
+            output.bytes(&text).and_then(|()| output.flush())?;
             progress.check_end_offsets(consumer)?;
             progress.note_step(began, wait);
-            if count == 0 || stop.is_some() || output.is_watched() {
-                output.flush()?;
-            }
             if stop.is_some() {
                 progress.give_back(consumer);
             }
             if unreadable.is_some() {
-                return output.flush().map(|()| unreadable);
+                return Ok(unreadable);
             }
         }
-        output
-            .flush()
-            .map(|()| if is_stopped() { None } else { progress.report_unavailable(consumer) })
+        Ok(if is_stopped() { None } else { progress.report_unavailable(consumer) })
     }
 
     fn print(
