@@ -15,7 +15,8 @@ static FIGURES: LazyLock<Vec<(&str, EventFigure, String)>> = LazyLock::new(|| {
         let is_timed = Activity::named(event).is_some_and(Activity::is_timed);
         let own =
             if is_timed { (EventFigure::Rate, "rate") } else { (EventFigure::Duration, "time") };
-        [(EventFigure::P50, "p50"), (EventFigure::P99, "p99"), own]
+        let end_to_end = (EventFigure::EndToEndP99, "end-to-end p99");
+        [(EventFigure::P50, "p50"), (EventFigure::P99, "p99"), end_to_end, own]
             .map(|(figure, word)| (event, figure, format!("{event} {word}")))
     };
     event_names().flat_map(figures).collect()

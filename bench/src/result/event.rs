@@ -21,10 +21,11 @@ pub(crate) enum Activity {
     Monitoring,
     Reconnect,
     Reassignment,
+    Deployment,
 }
 
 impl Activity {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::BulkLoad,
         Self::Replay,
         Self::SegmentRoll,
@@ -34,6 +35,7 @@ impl Activity {
         Self::Monitoring,
         Self::Reconnect,
         Self::Reassignment,
+        Self::Deployment,
     ];
 
     pub fn named(name: &str) -> Option<Self> {
@@ -51,6 +53,7 @@ impl Activity {
             Self::Monitoring => "monitoring",
             Self::Reconnect => "reconnect",
             Self::Reassignment => "reassignment",
+            Self::Deployment => "deployment",
         }
     }
 
@@ -59,7 +62,7 @@ impl Activity {
         match self {
             Self::SegmentRoll | Self::TopicChurn => "partitions",
             Self::Monitoring => "rounds",
-            Self::Reconnect => "clients",
+            Self::Reconnect | Self::Deployment => "clients",
             Self::BulkLoad
             | Self::Replay
             | Self::Retention
@@ -127,6 +130,9 @@ pub struct EventFigures {
     pub ack_max_us: Option<f64>,
     /// The 99th percentile of the end-to-end latency in microseconds.
     pub end_to_end_p99_us: Option<f64>,
+    /// Its maximum.
+    #[serde(default)]
+    pub end_to_end_max_us: Option<f64>,
 }
 
 /// A figure of an event that can be limited or compared.

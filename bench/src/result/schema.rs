@@ -185,6 +185,7 @@ fn event() -> super::EventFigures {
         ack_p50_us: some,
         ack_p99_us: some,
         ack_max_us: some,
+        end_to_end_max_us: some,
         end_to_end_p99_us: some,
         ..Default::default()
     }
@@ -196,6 +197,7 @@ fn second() -> SecondFigures {
         ack_p50_us: some,
         ack_p99_us: some,
         ack_max_us: some,
+        end_to_end_max_us: some,
         broker_cpu_cores: some,
         broker_resident_bytes: Some(1),
         broker_context_switches: Some(1),

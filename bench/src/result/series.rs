@@ -22,6 +22,9 @@ pub struct SecondFigures {
     pub ack_p99_us: Option<f64>,
     /// The longest.
     pub ack_max_us: Option<f64>,
+    /// Their longest end-to-end latency, in a load with events or faults.
+    #[serde(default)]
+    pub end_to_end_max_us: Option<f64>,
     /// CPU of the broker, in cores.
     pub broker_cpu_cores: Option<f64>,
     /// Resident memory of the broker, in bytes.

@@ -55,6 +55,8 @@ pub trait ClientSet {
     fn start(&mut self, at: Instant) -> Result<()>;
     /// Lets its consumers read, which may be long after the start.
     fn read(&mut self) -> Result<()>;
+    /// Takes one step in the replacement of its consumer number `index`, at any time in the load.
+    fn replace_consumer(&mut self, index: usize, step: Replacement) -> Result<()>;
     /// Makes its producers send nothing more, before their schedule has ended.
     fn stop(&mut self) -> Result<()>;
     /// How far it is.
@@ -81,6 +83,13 @@ pub trait ClientSet {
     fn round_trip(&self) -> Duration {
         Duration::ZERO
     }
+}
+
+/// The two steps in which a member of a group is replaced.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Replacement {
+    StartNew,
+    StopOld,
 }
 
 /// The acknowledgements so far. It is small, because the producers wait while it is copied.
@@ -146,8 +155,18 @@ pub struct Local {
 struct Load {
     shared: Arc<Shared>,
     producers: Vec<JoinHandle<Option<Handed>>>,
-    readers: Vec<(usize, JoinHandle<Option<Read>>)>,
+    readers: Vec<Reader>,
+    /// The consumers that have a successor, each with its place in `readers`.
+    replaced: Vec<(usize, Reader)>,
     shaped: shaped::Threads,
+}
+
+/// The thread of one consumer.
+struct Reader {
+    subscription: usize,
+    parts: Arc<[TopicPart]>,
+    must_leave: Arc<AtomicBool>,
+    thread: JoinHandle<Option<Read>>,
 }
 
 struct Shared {
@@ -225,6 +244,7 @@ impl ClientSet for Local {
             shared,
             producers: Vec::new(),
             readers: Vec::new(),
+            replaced: Vec::new(),
             shaped: shaped::Threads::default(),
         };
         if job.scenario.is_shaped() {
@@ -239,9 +259,7 @@ impl ClientSet for Local {
             client = name;
         }
         for (subscription, parts) in job.consumers(place) {
-            let (thread, _) =
-                load.spawn(move |shared, ready| shared.consume(subscription, &parts, &ready))?;
-            load.readers.push((subscription, thread));
+            load.readers.push(load.spawn_reader(subscription, parts.into())?);
         }
         self.load = Some(load);
         Ok(client)
@@ -257,6 +275,22 @@ impl ClientSet for Local {
         Ok(())
     }
 
+    fn replace_consumer(&mut self, index: usize, step: Replacement) -> Result<()> {
+        let load = self.load.as_mut().ok_or_else(unprepared)?;
+        match step {
+            Replacement::StartNew => {
+                let old = load.readers.get(index).ok_or_else(unprepared)?;
+                let new = load.spawn_reader(old.subscription, old.parts.clone())?;
+                load.replaced.push((index, std::mem::replace(&mut load.readers[index], new)));
+            }
+            Replacement::StopOld => {
+                let old = load.replaced.iter().filter(|it| it.0 == index);
+                old.for_each(|it| it.1.must_leave.store(true, Relaxed));
+            }
+        }
+        Ok(())
+    }
+
     fn stop(&mut self) -> Result<()> {
         let shared = &self.load()?.shared;
         shared.is_stopped.store(true, Relaxed);
@@ -264,15 +298,14 @@ impl ClientSet for Local {
     }
 
     fn status(&mut self) -> Result<Status> {
-        let Load { shared, producers, readers, shaped } = self.load()?;
+        let Load { shared, producers, readers, shaped, .. } = self.load()?;
         let driver = shared.process.as_ref().and_then(|process| Usage::of(process.pid()));
         Ok(Status {
             is_producing: shared.finished.load(Relaxed) < producers.len() as u64
                 && !producers.iter().any(JoinHandle::is_finished)
                 || shaped.is_producing(),
-            is_reading: !readers.iter().all(|(_, thread)| thread.is_finished())
-                || shaped.is_reading(),
-            has_failed_reader: readers.iter().any(|(_, thread)| thread.is_finished()),
+            is_reading: !readers.iter().all(|it| it.thread.is_finished()) || shaped.is_reading(),
+            has_failed_reader: readers.iter().any(|it| it.thread.is_finished()),
             acknowledged: shared.acknowledged.load(Relaxed),
             delivered: shared.delivered.load(Relaxed),
             usage: Usage::own().unwrap_or_default() + driver.unwrap_or_default(),
@@ -286,8 +319,8 @@ impl ClientSet for Local {
         for thread in load.producers.drain(..) {
             results.handed.add(joined(thread)?);
         }
-        for (subscription, thread) in load.readers.drain(..) {
-            results.read.push((subscription, joined(thread)?));
+        for reader in load.readers.drain(..).chain(load.replaced.drain(..).map(|it| it.1)) {
+            results.read.push((reader.subscription, joined(reader.thread)?));
         }
         for (subscription, read) in &mut results.read {
             let mut ledger =
@@ -316,6 +349,14 @@ fn joined<T>(thread: JoinHandle<Option<T>>) -> Result<T> {
 }
 
 impl Load {
+    fn spawn_reader(&self, subscription: usize, parts: Arc<[TopicPart]>) -> Result<Reader> {
+        let must_leave = Arc::new(AtomicBool::new(false));
+        let own = (parts.clone(), must_leave.clone());
+        let (thread, _) =
+            self.spawn(move |shared, ready| shared.consume(subscription, &own.0, &own.1, &ready))?;
+        Ok(Reader { subscription, parts, must_leave, thread })
+    }
+
     /// Waits until the thread has connected: thousands at once would overrun a broker's backlog.
     fn spawn<T: Send + 'static>(
         &self,
@@ -375,7 +416,13 @@ impl Shared {
         Some(share.handed)
     }
 
-    fn consume(&self, subscription: usize, parts: &[TopicPart], ready: &Ready) -> Option<Read> {
+    fn consume(
+        &self,
+        subscription: usize,
+        parts: &[TopicPart],
+        must_leave: &AtomicBool,
+        ready: &Ready,
+    ) -> Option<Read> {
         let consumer = driver::consumer(self.equipment(), subscription, parts);
         ready.send(consumer.as_ref().map(|_| None).map_err(Clone::clone)).ok()?;
         let (mut consumer, mut read) = (consumer.ok()?, Read::default());
@@ -386,17 +433,19 @@ impl Shared {
         if outcome.is_ok() {
             let clock = (*self.clock.wait())?;
             self.may_read.wait();
-            outcome = self.read(&mut *consumer, clock, &self.ledgers[subscription], &mut read);
+            let ledger = &self.ledgers[subscription];
+            outcome = self.read(&mut *consumer, (clock, must_leave), ledger, &mut read);
         }
         read.failure = outcome.err().map(|it| it.to_string());
         Some(read)
     }
 
     /// Until the load is over and nothing comes any more, so that late duplicates are seen too.
+    /// A consumer that `must_leave` ends before that.
     fn read(
         &self,
         consumer: &mut dyn Consuming,
-        clock: Clock,
+        (clock, must_leave): (Clock, &AtomicBool),
         ledger: &Mutex<Ledger>,
         read: &mut Read,
     ) -> Result<()> {
@@ -411,7 +460,11 @@ impl Shared {
         loop {
             let is_last = self.over.get().is_some();
             arrivals.clear();
-            consumer.poll(clock, &mut arrivals)?;
+            let leaves = must_leave.load(Relaxed);
+            match leaves {
+                true => consumer.leave(clock, &mut arrivals),
+                false => consumer.poll(clock, &mut arrivals)?,
+            }
             if is_last && (arrivals.is_empty() || self.is_stopped.load(Relaxed)) {
                 return Ok(());
             }
@@ -423,6 +476,9 @@ impl Shared {
                 }
                 let new = read.take_all(at_once, scenario, &self.records, ledger);
                 self.delivered.fetch_add(new as u64, Relaxed);
+            }
+            if leaves {
+                return Ok(());
             }
         }
     }

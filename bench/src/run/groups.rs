@@ -8,7 +8,7 @@ use std::{
 };
 
 use millrace_net::client::{
-    admin::{Admin, GroupDescription},
+    admin::Admin,
     error::{ClientError, Kind, Result},
     group::{Committed, Offsets},
 };
@@ -67,13 +67,9 @@ pub fn await_members(
     check: &mut dyn FnMut() -> Result<()>,
 ) -> Result<()> {
     let members = job.consumers(SetPosition { number: 0, count: 1 }).filter(|it| it.0 == 0).count();
-    let is_settled = |group: GroupDescription| {
-        let assigned: usize = group.members.iter().map(|it| it.partitions.len()).sum();
-        group.state == "Stable" && group.members.len() == members && assigned == job.partitions()
-    };
     let deadline = Instant::now() + JOIN_LIMIT;
     for group in names(job) {
-        while !is_settled(admin.describe_group(&group)?) {
+        while settled_members(admin, job, &group)? != Some(members) {
             check()?;
             if Instant::now() >= deadline {
                 let text =
@@ -84,6 +80,13 @@ pub fn await_members(
         }
     }
     Ok(())
+}
+
+/// The number of members of a consumer group, if they have all partitions of `job`.
+pub fn settled_members(admin: &mut Admin, job: &Job, group: &str) -> Result<Option<usize>> {
+    let group = admin.describe_group(group)?;
+    let assigned: usize = group.members.iter().map(|it| it.partitions.len()).sum();
+    Ok((group.state == "Stable" && assigned == job.partitions()).then_some(group.members.len()))
 }
 
 /// By how much the consumer groups have advanced their committed offsets, if there are any.

@@ -389,7 +389,7 @@ pub fn load(
         seen.arrivals = Some(job.arrivals.clone());
     } else {
         (seen.samples, seen.cut_at) =
-            watch(&job.scenario, client_sets, (clock, sample), &|| false, told)?;
+            watch(&job.scenario, client_sets, (clock, sample), &|_| false, told)?;
     }
     seen.stalls = hosts.stop_timers();
     seen.disk_samples = hosts.take_disk_samples();

@@ -14,7 +14,7 @@ use millrace_net::client::error::{ClientError, Result};
 use serde::de::DeserializeOwned;
 
 use super::{
-    client_set::{Checkpoint, ClientResults, ClientSet, Status},
+    client_set::{Checkpoint, ClientResults, ClientSet, Replacement, Status},
     clock_anchor::ClockAnchor,
     driver,
     job::{Job, SetPosition},
@@ -133,6 +133,10 @@ impl ClientSet for Remote {
 
     fn read(&mut self) -> Result<()> {
         self.call_if_alive::<()>(Request::Read).map(drop)
+    }
+
+    fn replace_consumer(&mut self, index: usize, step: Replacement) -> Result<()> {
+        self.call_if_alive::<()>(Request::ReplaceConsumer(index, step)).map(drop)
     }
 
     fn stop(&mut self) -> Result<()> {

@@ -9,6 +9,7 @@ use millrace_net::client::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
+    client_set::Replacement,
     idle::Disks,
     job::{Job, SetPosition},
     observer::BrokerPlace,
@@ -29,6 +30,7 @@ pub(super) enum Request {
         at_ns: i64,
     },
     Read,
+    ReplaceConsumer(usize, Replacement),
     Stop,
     Status,
     Checkpoint,

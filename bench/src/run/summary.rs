@@ -333,6 +333,9 @@ fn of_second(load: &Measurement, second: usize) -> SecondFigures {
         ack_p50_us: acks.and_then(|acks| acks.latencies.beyond_us(2)),
         ack_p99_us: acks.and_then(|acks| acks.latencies.beyond_us(100)),
         ack_max_us: acks.and_then(|acks| acks.latencies.max_us()),
+        end_to_end_max_us: (load.read.iter())
+            .filter_map(|it| it.latency_by_second.get(&(second as u64))?.max_us())
+            .reduce(f64::max),
         broker_cpu_cores: cores(spent.broker_cpu),
         broker_resident_bytes: usage.map(|usage| usage.rss_bytes),
         broker_context_switches: spent.broker_switches,

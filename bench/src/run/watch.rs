@@ -32,6 +32,9 @@ pub(super) const DRAIN_LIMIT: Duration = Duration::from_secs(3);
 /// Takes the sample of a time since the start, given what the clients have used.
 pub(super) type Sampler<'s> = &'s mut dyn FnMut(Duration, Usage) -> Sample;
 
+/// Lets the events act on the clients, and returns whether any event is left.
+type Tend<'t> = &'t dyn Fn(&mut [Box<dyn ClientSet>]) -> bool;
+
 /// The samples of a load, and when a signal stopped its producers.
 type Watched = (Vec<Sample>, Option<Duration>);
 
@@ -45,8 +48,11 @@ pub(super) fn watch_with_events(
     let is_cancelled = AtomicBool::new(false);
     thread::scope(|scope| {
         let events = scope.spawn(|| schedule.run(Timer::new(clock, &is_cancelled)));
-        let is_injecting = || !events.is_finished();
-        let watched = watch(&job.scenario, client_sets, (clock, sample), &is_injecting, told);
+        let tend = |client_sets: &mut [Box<dyn ClientSet>]| {
+            schedule.tend(client_sets);
+            !events.is_finished()
+        };
+        let watched = watch(&job.scenario, client_sets, (clock, sample), &tend, told);
         is_cancelled.store(true, Ordering::Relaxed);
         let panicked = |_| ClientError::invalid("the thread that injects faults has panicked");
         let ((mut log, events), watched) = (events.join().map_err(panicked)?, watched?);
@@ -61,7 +67,7 @@ pub(super) fn watch(
     scenario: &Workload,
     client_sets: &mut [Box<dyn ClientSet>],
     (clock, sample): (Clock, Sampler<'_>),
-    is_injecting: &dyn Fn() -> bool,
+    tend: Tend<'_>,
     told: Told<'_>,
 ) -> Result<Watched> {
     let (mut samples, mut acknowledged) = (Vec::new(), 0);
@@ -78,7 +84,8 @@ pub(super) fn watch(
             samples.push(sample(now, status.usage));
         }
         has_last_sample |= is_over;
-        if is_over && !is_injecting() {
+        let is_injecting = tend(client_sets);
+        if is_over && !is_injecting {
             return Ok((samples, None));
         }
         if now >= second {

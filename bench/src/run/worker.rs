@@ -163,6 +163,9 @@ impl Session {
             }
             Request::Start { at_ns } => response(self.clients.start(self.anchor.instant(at_ns))),
             Request::Read => response(self.clients.read()),
+            Request::ReplaceConsumer(index, step) => {
+                response(self.clients.replace_consumer(index, step))
+            }
             Request::Stop => response(self.clients.stop()),
             Request::Status => response(self.status()),
             Request::Checkpoint => response(self.clients.checkpoint()),

@@ -43,7 +43,7 @@ impl Activity {
             Self::Retention | Self::Compaction | Self::Reassignment => 256 * MIB,
             Self::TopicChurn => 500,
             Self::Reconnect => 300,
-            Self::SegmentRoll | Self::Monitoring => 0,
+            Self::SegmentRoll | Self::Monitoring | Self::Deployment => 0,
         }
     }
 

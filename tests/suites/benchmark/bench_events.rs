@@ -25,9 +25,15 @@ const QUICK_CHECKS: [(&str, &str); 2] =
     [("log.retention.check.interval.ms", "200"), ("log.cleaner.backoff.ms", "200")];
 
 /// Starts a load that outlasts its `events`, however slow the host is.
-fn start(servers: &str, events: &str, out: &Path) -> (Child, Admin) {
+fn start(flags: &str, servers: &str, events: &str, out: &Path) -> (Child, Admin) {
     let mut command = millrace(binary());
-    command.args(words(SMALL)).args(["--duration=1h", "-b", servers, "--events", events]);
+    command.args(words(SMALL)).args(flags.split_whitespace()).args([
+        "--duration=1h",
+        "-b",
+        servers,
+        "--events",
+        events,
+    ]);
     kernel::end_with_parent(
         command.arg("--out").arg(out).stdout(Stdio::null()).stderr(Stdio::null()),
     );
@@ -42,9 +48,13 @@ fn topics(admin: &mut Admin) -> Vec<String> {
 
 /// Runs `events`, and sends `signal` during two further ones. Checks that nothing is left.
 fn run_until(signal: Signal, servers: &str, events: &str, out: &Path) {
+    run_with_until("", signal, servers, events, out);
+}
+
+fn run_with_until(flags: &str, signal: Signal, servers: &str, events: &str, out: &Path) {
     let events = format!("{events},bulk-load 2MiB at 2s for 1s,monitoring at 2s for 50m");
     let last = format!("-event-{}-bulk-load", events.matches(',').count());
-    let (mut bench, mut admin) = start(servers, &events, out);
+    let (mut bench, mut admin) = start(flags, servers, &events, out);
     eventually("the last events begin", || {
         let topic = topics(&mut admin).into_iter().find(|it| it.ends_with(&last))?;
         admin.list_offset(&topic, 0, OffsetSpec::Latest).ok().filter(|it| it.offset > 0)
@@ -81,6 +91,20 @@ fn a_single_node_at_an_address_does_what_it_can_and_names_the_rest() {
 }
 
 #[test]
+fn a_deployment_replaces_each_consumer_and_the_report_shows_the_latency_to_them() {
+    let options = Options::default().with_shards(1).with("group.initial.rebalance.delay.ms", "0");
+    let (broker, out) = (Broker::start(options), fresh_folder("bench"));
+    let flags = "--consumers=2 --consumer-property heartbeat.interval.ms=100";
+    run_with_until(flags, Signal::Interrupt, &broker.bootstrap(), "deployment at 1s", out.path());
+    let target = RunFigures::read(out.path()).expect("a result").targets.remove(0);
+    let event = &target.events[1];
+    assert_eq!((event.status, event.amount), (EventStatus::Done, Some(2)), "{event:?}");
+    assert!(event.end_to_end_max_us.is_some() && target.delivery.lost == 0, "{event:?}");
+    assert!(target.seconds.iter().any(|it| it.end_to_end_max_us.is_some()));
+    assert!(broker.log().contains("3 member(s)"), "a successor joins before a consumer leaves");
+}
+
+#[test]
 fn a_starved_event_fails_and_the_next_ones_still_run() {
     let options = Options::default().with_shards(1).with("log.cleaner.backoff.ms", "100");
     let broker = Broker::start(options.with("log.cleaner.min.compaction.lag.ms", "3600000"));
@@ -107,7 +131,7 @@ fn the_volume_of_the_events_is_stated_and_a_kill_leaves_none_of_it() {
 fn a_signal_during_a_reassignment_leaves_none() {
     let (cluster, out) = (Cluster::start(&[]), fresh_folder("bench"));
     let (mut bench, mut admin) =
-        start(&cluster.bootstrap(), "reassignment 64MiB at 1s", out.path());
+        start("", &cluster.bootstrap(), "reassignment 64MiB at 1s", out.path());
     eventually("a move", || admin.reassignments().ok().filter(|it| !it.is_empty()));
     assert!(kernel::signal(bench.id(), Signal::Kill));
     bench.wait().expect("our own child");

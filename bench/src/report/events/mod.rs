@@ -16,10 +16,10 @@ use super::{
 use crate::result::{EventFigures, TargetFigures};
 
 const NOTE: &str = "The latencies are those of the steady load, from the start of an event until \
-    it had recovered. Recovery is the time from the end of the event to the first of three seconds \
-    whose p99 is at most twice the usual one. It is \"not seen\" if the next event or the end of \
-    the load came first. The last two columns show the event's own work, which a broker could \
-    delay to protect the load.";
+    it had recovered: first to the acknowledgement, and then to the consumer. Recovery is the time \
+    from the end of the event to the first of three seconds whose p99 is at most twice the usual \
+    one. It is \"not seen\" if the next event or the end of the load came first. The last two \
+    columns show the event's own work, which a broker could delay to protect the load.";
 
 /// Whether any target had other events than faults.
 pub fn are_present(views: &[TargetView<'_>]) -> bool {

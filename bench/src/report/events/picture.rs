@@ -62,15 +62,21 @@ pub fn draw(views: &[TargetView<'_>], size: Size) -> Element {
             .with("class", "small"),
         )
         .child(
-            label(0.0, 2.0 * LINE_PX, "start", "Events are grey, and recovery is yellow")
-                .with("class", "small"),
+            label(
+                0.0,
+                2.0 * LINE_PX,
+                "start",
+                "Grey line: end-to-end maximum. Bands: event, recovery",
+            )
+            .with("class", "small"),
         )
         .children(panels)
 }
 
 fn panel(view: &TargetView<'_>, all: &[TargetView<'_>], frame: &Frame, across: &Axis) -> Element {
     let measured = all.iter().flat_map(|it| &it.target.seconds).filter(|it| !it.warm_up);
-    let values = measured.flat_map(|it| [it.ack_p50_us, it.ack_max_us]).flatten();
+    let values =
+        measured.flat_map(|it| [it.ack_p50_us, it.ack_max_us, it.end_to_end_max_us]).flatten();
     let up = Axis::log(values, frame.upwards(), 22.0);
     let merged = length_s(all).div_ceil(POINTS);
     let curve = |class, value: fn(&SecondFigures) -> Option<f64>| {
@@ -95,6 +101,7 @@ fn panel(view: &TargetView<'_>, all: &[TargetView<'_>], frame: &Frame, across: &
         .child(frame.rows(&up, units::duration))
         .children(bands)
         .child(frame.moments(across))
+        .child(curve("consumed", |it| it.end_to_end_max_us))
         .child(curve("few", |it| it.ack_p50_us))
         .child(curve("thin", |it| it.ack_max_us))
 }

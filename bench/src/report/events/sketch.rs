@@ -9,12 +9,25 @@ use crate::{
 const COLUMNS: usize = 96;
 const BARS: &str = "\u{2581}\u{2582}\u{2583}\u{2584}\u{2585}\u{2586}\u{2587}\u{2588}";
 
-fn highest_us(seconds: &[SecondFigures]) -> Option<f64> {
-    seconds.iter().filter(|it| !it.warm_up).filter_map(|it| it.ack_max_us).reduce(f64::max)
+/// The sketch of the acknowledgements, and that of the deliveries if the results have them.
+pub fn sketch(views: &[TargetView<'_>]) -> Vec<String> {
+    let mut lines = sketch_of(views, "ack", |it| it.ack_max_us);
+    if views.iter().flat_map(|it| &it.target.seconds).any(|it| it.end_to_end_max_us.is_some()) {
+        lines.push(String::new());
+        lines.extend(sketch_of(views, "end-to-end", |it| it.end_to_end_max_us));
+    }
+    lines
 }
 
 /// A title, and for each target a line of bars above the numbers of its events.
-pub fn sketch(views: &[TargetView<'_>]) -> Vec<String> {
+fn sketch_of(
+    views: &[TargetView<'_>],
+    kind: &str,
+    latency_us: fn(&SecondFigures) -> Option<f64>,
+) -> Vec<String> {
+    let highest_us = |seconds: &[SecondFigures]| {
+        seconds.iter().filter(|it| !it.warm_up).filter_map(latency_us).reduce(f64::max)
+    };
     let merged = length_s(views).div_ceil(COLUMNS);
     let all =
         || views.iter().flat_map(|it| it.target.seconds.chunks(merged)).filter_map(highest_us);
@@ -26,7 +39,8 @@ pub fn sketch(views: &[TargetView<'_>]) -> Vec<String> {
     let [low, high] = [all().reduce(f64::min), all().reduce(f64::max)]
         .map(|us| format!("{} {}", bar(us), units::or_missing(us, units::duration)));
     let mut lines = vec![format!(
-        "Highest ack latency in each {merged} s, from {low} to {high} (logarithmic), and the events"
+        "Highest {kind} latency in each {merged} s, from {low} to {high} (logarithmic), and the \
+         events"
     )];
     for view in views {
         let mut numbers = String::new();

@@ -10,12 +10,24 @@ use crate::{
     result::{EventFigures, EventStatus},
 };
 
-const TITLES: [&str; 9] =
-    ["Event", "Target", "p50", "p99", "Max", "Recovery", "End-to-end p99", "Took", "What it did"];
+const COLUMNS: usize = 10;
+
+const TITLES: [&str; COLUMNS] = [
+    "Event",
+    "Target",
+    "p50",
+    "p99",
+    "Max",
+    "End-to-end p99",
+    "End-to-end max",
+    "Recovery",
+    "Took",
+    "What it did",
+];
 
 struct Row {
     /// The first one is empty if the row above has the same event.
-    cells: [String; 9],
+    cells: [String; COLUMNS],
     tint: &'static str,
     has_failed: bool,
 }
@@ -41,8 +53,9 @@ fn row(view: &TargetView<'_>, name: String, event: &EventFigures) -> Row {
         time(event.ack_p50_us),
         time(event.ack_p99_us),
         time(event.ack_max_us),
-        recovery,
         time(event.end_to_end_p99_us),
+        time(event.end_to_end_max_us),
+        recovery,
         time(event.duration_s.map(|it| it * 1e6)),
         format!("{status}{}", event.outcome),
     ];
@@ -77,11 +90,11 @@ pub fn cells(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
 pub fn aligned(views: &[TargetView<'_>]) -> Vec<String> {
     let rows = cells(views);
     let letters = |text: &String| text.chars().count();
-    let widths: [usize; 9] =
+    let widths: [usize; COLUMNS] =
         std::array::from_fn(|at| rows.iter().map(|it| letters(&it[at])).max().unwrap_or(0));
     let cell = |(at, text): (usize, &String)| match (at, " ".repeat(widths[at] - letters(text))) {
         (0 | 1, padding) => format!("{text}{padding}  "),
-        (8, _) => text.clone(),
+        _ if at == COLUMNS - 1 => text.clone(),
         (_, padding) => format!("{padding}{text}  "),
     };
     rows.iter().map(|row| row.iter().enumerate().map(cell).collect()).collect()

@@ -222,6 +222,13 @@ impl Producing for Client {
 }
 
 impl Consuming for Client {
+    fn leave(&mut self, clock: Clock, arrivals: &mut Vec<Arrival>) {
+        if self.start(clock).is_ok() && self.events.get_ref().write_all(&[0; 8]).is_ok() {
+            // The driver closes the connection once it has left.
+            while self.poll(clock, arrivals).is_ok() {}
+        }
+    }
+
     fn poll(&mut self, clock: Clock, arrivals: &mut Vec<Arrival>) -> Result<()> {
         self.start(clock)?;
         let [DELIVERED, place, first, second, key, at_ns] = self.event()? else { return Ok(()) };

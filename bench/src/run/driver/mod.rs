@@ -51,6 +51,8 @@ pub trait Producing {
 pub trait Consuming {
     /// Adds the next records of the run to `arrivals`; none if none came for a tenth of a second.
     fn poll(&mut self, clock: Clock, arrivals: &mut Vec<Arrival>) -> Result<()>;
+    /// Adds the records that it has consumed and no poll has returned. It is dropped next.
+    fn leave(&mut self, _clock: Clock, _arrivals: &mut Vec<Arrival>) {}
     /// Takes part in its group's rebalances until the load `has_started`. A driver's process does
     /// that by itself.
     fn join(&mut self, _has_started: &dyn Fn() -> bool) -> Result<()> {

@@ -57,7 +57,11 @@ pub(super) fn bytes(stored: &[Stored]) -> u64 {
 /// write `reserved` bytes.
 pub(super) fn prepare(task: &Task<'_>, reserved: u64) -> Step<Vec<Stored>> {
     task.timer.go_on()?;
-    if matches!(task.activity, Activity::Monitoring | Activity::Reconnect) {
+    let scenario = &task.job.scenario;
+    if task.activity == Activity::Deployment && (!scenario.joins_groups() || scenario.is_shaped()) {
+        return Err(Stop::Skipped("the load has no consumer group".to_owned()));
+    }
+    if matches!(task.activity, Activity::Monitoring | Activity::Reconnect | Activity::Deployment) {
         return Ok(Vec::new());
     }
     let mut admin = task.admin()?;

@@ -81,6 +81,7 @@ fn latencies(load: &Measurement, seconds: impl IntoIterator<Item = u64>) -> Even
         ack_p99_us: ack.beyond_us(100),
         ack_max_us: ack.max_us(),
         end_to_end_p99_us: end_to_end.beyond_us(100),
+        end_to_end_max_us: end_to_end.max_us(),
         ..EventFigures::default()
     }
 }

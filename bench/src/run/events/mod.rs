@@ -6,6 +6,7 @@
 //! fails makes the load invalid, but the load and the other activities go on.
 
 mod data;
+mod deployment;
 mod effect;
 mod maintenance;
 mod roll;

@@ -15,6 +15,7 @@ use millrace_net::client::{error::Result, security::ClientSecurity};
 use super::{
     Occurrence, Step, Stop, Work,
     data::{self, Stored},
+    deployment::{self, Orders},
     maintenance, roll,
     task::Task,
     topic_name, traffic,
@@ -23,6 +24,7 @@ use crate::{
     hosts::interrupted,
     result::{Activity, FaultKind},
     run::{
+        client_set::ClientSet,
         faults::{FaultLog, Injector},
         job::{Clock, Job},
         timer::Timer,
@@ -44,6 +46,7 @@ pub struct Schedule<'s> {
     security: ClientSecurity,
     /// For each entry its data, or why it cannot run.
     prepared: Vec<Step<Vec<Stored>>>,
+    orders: Orders,
 }
 
 /// The indexes of each group of `entries`, with its scheduled end.
@@ -71,7 +74,8 @@ impl<'s> Schedule<'s> {
             target.nodes()?;
         }
         let security = job.scenario.producer_security().build()?;
-        let mut schedule = Self { job, target, security, prepared: Vec::new() };
+        let mut schedule =
+            Self { job, target, security, prepared: Vec::new(), orders: Orders::default() };
         let is_cancelled = AtomicBool::new(false);
         let timer = Timer::new(Clock::new(Instant::now()), &is_cancelled);
         thread::scope(|scope| {
@@ -145,6 +149,11 @@ impl<'s> Schedule<'s> {
         (log, all.into_iter().map(|it| it.1).collect())
     }
 
+    /// Does what the running events ask of the load's own clients.
+    pub fn tend(&self, client_sets: &mut [Box<dyn ClientSet>]) {
+        self.orders.carry_out(self.job, client_sets);
+    }
+
     /// Fails if the load is over by `then`.
     fn check_in_time(&self, then: Duration) -> Step {
         let end = self.job.scenario.end();
@@ -161,7 +170,7 @@ impl<'s> Schedule<'s> {
             lower_priority();
             task.timer.sleep_until(entry.at + delay)?;
             began = Some(task.timer.now());
-            let work = perform(task, &stored)?;
+            let work = perform(task, &stored, &self.orders)?;
             self.check_in_time(task.timer.now())?;
             Ok(work)
         });
@@ -199,7 +208,7 @@ impl<'s> Schedule<'s> {
     }
 }
 
-fn perform(task: &Task<'_>, stored: &[Stored]) -> Step<Work> {
+fn perform(task: &Task<'_>, stored: &[Stored], orders: &Orders) -> Step<Work> {
     match task.activity {
         Activity::BulkLoad => traffic::bulk_load(task, stored),
         Activity::Replay => traffic::replay(task, stored),
@@ -210,6 +219,7 @@ fn perform(task: &Task<'_>, stored: &[Stored]) -> Step<Work> {
         Activity::Compaction => maintenance::compaction(task, stored),
         Activity::TopicChurn => maintenance::topic_churn(task),
         Activity::Reassignment => maintenance::reassignment(task, stored),
+        Activity::Deployment => deployment::deploy(task, orders),
     }
 }
 
