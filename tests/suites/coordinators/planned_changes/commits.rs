@@ -42,10 +42,7 @@ pub(super) fn expect_committed(link: &mut Pipeline) {
 
 /// Node 1 is both coordinators, and only the group coordinator's log has followers.
 fn start() -> (Cluster, SocketAddr) {
-    let mut cluster = Cluster::start_steady(&[
-        ("offsets.commit.timeout.ms", "600000"),
-        ("transaction.state.log.num.partitions", "1"),
-    ]);
+    let mut cluster = Cluster::start_steady(&[("transaction.state.log.num.partitions", "1")]);
     cluster.create_topic(OFFSETS, &[&[1, 2, 3]], &[("cleanup.policy", "compact")]);
     cluster.create_topic("__transaction_state", &[&[1]], &[("cleanup.policy", "compact")]);
     cluster.create_topic(TOPIC, &[&[1]], &[]);
@@ -56,7 +53,7 @@ fn start() -> (Cluster, SocketAddr) {
 
 /// Each commit reaches the leader's log, although no earlier one can complete.
 fn pile_up(cluster: &mut Cluster, mut send: impl FnMut(i64)) {
-    let _suspended = [2, 3].map(|id| Suspended::new(cluster.node(id).pid()).expect("it runs"));
+    let _suspended = Suspended::new(cluster.node(3).pid()).expect("it runs");
     let leader = cluster.node(1);
     let length = || leader.stored("__consumer_offsets-0").map(|it| it.len());
     for offset in COMMITS {

@@ -2,6 +2,9 @@
 
 mod commits;
 mod fetches;
+mod heartbeats;
+mod loads;
+mod own_clients;
 
 use std::net::SocketAddr;
 

@@ -179,14 +179,13 @@ fn delivery_survives_a_slow_follower_and_the_loss_of_the_coordinator_and_the_lea
 
 #[test]
 fn an_acknowledgement_is_written_while_an_earlier_one_of_its_connection_waits() {
-    let patient = [("offsets.commit.timeout.ms", "600000")];
-    let mut cluster = start_cluster_with(&patient, &[1], &[1, 2, 3], &[]);
+    let mut cluster = start_cluster(&[1], &[1, 2, 3], &[]);
     let at = cluster.node(1).address();
     append(at, &[3]);
     let mut consumer = Consumer::new(at);
     assert_eq!(consumer.take(), [(0..3, 1)]);
     consumer.acknowledge(0..1, &[ACCEPT]);
-    let suspended = [2, 3].map(|id| Suspended::new(cluster.node(id).pid()).expect("it runs"));
+    let suspended = Suspended::new(cluster.node(3).pid()).expect("it runs");
     let leader = cluster.node(1);
     let length = || leader.stored("__consumer_offsets-0").map(|it| it.len());
     for offset in 1..3 {

@@ -36,6 +36,15 @@ impl Counters {
         names.map(|name| values(&page, name).map(count).sum())
     }
 
+    /// The requests of one API that have been answered.
+    pub(crate) fn requests(&self, api: &str) -> u64 {
+        self.next_page();
+        let page = self.next_page();
+        let of_api = page.lines().filter(|it| it.contains(&format!("api=\"{api}\"")));
+        let counts = of_api.flat_map(|it| values(it, "millrace_request_duration_seconds_count"));
+        counts.map(|it| it.parse::<u64>().expect(it)).sum()
+    }
+
     /// The highest value of any shard.
     pub(crate) fn highest(&self, name: &str) -> u64 {
         self.next_page();
