@@ -54,7 +54,8 @@ fn a_silent_leader_hides_only_its_own_lag() {
 
 fn start_on(disk: &Mount) -> (Broker, Coordinator) {
     let options = Options { data_dir: Some(disk.path().join("data")), ..Options::default() };
-    start(options)
+    // A full disk starts retention, and the records are from 1970.
+    start(options.with("log.retention.ms", "-1"))
 }
 
 #[test]
