@@ -303,6 +303,8 @@ public final class Driver {
                 if (records.isEmpty()) tell(null, READY);
                 deliver(records);
             }
+            // The consumer commits its last records when it closes, so they must be reported.
+            output.flush();
         }
     }
 
