@@ -32,7 +32,8 @@ impl Tool {
         command.args(arguments).args(["--topic", TOPIC, "--bootstrap-server", bootstrap]);
         let mut process =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
-        let (output, (sender, lines)) = (process.stdout.take().expect("piped"), mpsc::channel());
+        let output = process.stdout.take().expect("piped");
+        let (sender, lines) = mpsc::sync_channel(1_024);
         thread::spawn(move || {
             BufReader::new(output).lines().map_while(Result::ok).try_for_each(|it| sender.send(it))
         });
