@@ -54,9 +54,9 @@ mod tests {
             seats.iter_mut().map(|it| pace.clone().interval_ms(it, false, 0..=5_000)).last()
         };
         let intervals = [3, 1_000, 10_000, 500].map(&mut grow_to);
-        assert_eq!(intervals, [200, 2_000, 5_000, 1_000].map(Some));
+        assert_eq!(intervals, [200, 4_000, 5_000, 2_000].map(Some));
         assert_eq!(pace.interval_ms(&mut seats[0], true, 0..=5_000), 100);
         assert_eq!(pace.interval_ms(&mut seats[0], true, 700..=5_000), 700);
-        assert_eq!(pace.interval_ms(&mut seats[1], false, 0..=5_000), 998);
+        assert_eq!(pace.interval_ms(&mut seats[1], false, 0..=5_000), 1_996);
     }
 }

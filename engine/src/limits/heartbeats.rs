@@ -9,9 +9,9 @@ pub(crate) struct HeartbeatBudget {
     pub(crate) shortest_ms: i32,
 }
 
-/// For members of stable groups. This rate takes about one percent of a core.
+/// For members of stable groups. This rate takes under two percent of a core.
 pub(crate) const CALM_HEARTBEATS: HeartbeatBudget =
-    HeartbeatBudget { per_second: 500, shortest_ms: 200 };
+    HeartbeatBudget { per_second: 250, shortest_ms: 200 };
 
 /// For members of changing groups.
 pub(crate) const CHANGING_HEARTBEATS: HeartbeatBudget =
