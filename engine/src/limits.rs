@@ -12,6 +12,7 @@ mod mirror;
 mod overload;
 mod placement;
 mod producers;
+mod registry;
 mod responses;
 mod scheduler;
 mod share_groups;
@@ -25,7 +26,9 @@ pub use self::{
     acl::*, cluster::*, compaction::*, log::*, mirror::*, producers::*, responses::*,
     share_groups::*, streams::*, transactions::*,
 };
-pub(crate) use self::{growth::*, heartbeats::*, overload::*, placement::*, scheduler::*, tier::*};
+pub(crate) use self::{
+    growth::*, heartbeats::*, overload::*, placement::*, registry::*, scheduler::*, tier::*,
+};
 
 pub use crate::released::limits::*;
 

@@ -132,6 +132,10 @@ pub enum AnyBug {
     SkipVerification,
     /// Let a node expire records by its own clock and defaults, and its followers do the same.
     ExpireByOwnView,
+    /// Append a change of the schema registry wherever the log ends (registry rule 3).
+    AppendSchemaAtAnyOffset,
+    /// Call a schema unknown without proof that the leader still leads (registry rule 4).
+    TrustSchemaLeader,
 }
 
 #[cfg(any(test, feature = "fake-io"))]

@@ -21,7 +21,7 @@ use crate::{
     group::OFFSETS_TOPIC,
     limits::{HEARTBEAT_INTERVAL, MAJORITY_HEARD},
     meta::{
-        ControllerRun, Image, MetaRecord, Registration,
+        ControllerRun, Image, MetaRecord, Registration, SCHEMAS_TOPIC,
         controller::{Decisions, Liveness},
         replicated::decode_records,
     },
@@ -179,7 +179,8 @@ impl Controller {
             decisions.skip_topics_of(&settled.image);
         }
         requests.iter().for_each(|request| consider(&mut decisions, request));
-        if let Some(topic) = image.topic(OFFSETS_TOPIC) {
+        let schemas = image.topic(SCHEMAS_TOPIC).filter(|it| image.is_registry_topic(it));
+        for topic in image.topic(OFFSETS_TOPIC).into_iter().chain(schemas) {
             decisions.grow(topic, self.node.options().config.cluster.offsets_replication_factor);
         }
         if let Some(topic) = image.topic(TRANSACTION_STATE_TOPIC) {

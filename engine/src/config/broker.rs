@@ -18,6 +18,7 @@ use super::{
     listener::{self, Listener},
     quotas,
     reader::Reader,
+    registry,
     source::{Origin, Settings, Sources},
     startup::Startup,
     tier::{self, TierConfig, TierSettings},
@@ -228,7 +229,7 @@ impl BrokerConfig {
             metrics: super::metrics::read(&reader),
             security: super::security::read(&reader, &given.security)?,
             transactions: super::transactions::read(&reader),
-            metrics_listener: metrics_listener(&reader)?,
+            metrics_listener: registry::listener(&reader).and(metrics_listener(&reader))?,
             scrub_bytes_per_second: reader.number("millrace.scrub.bytes.per.second"),
             scrub_interval_ms: reader.number("millrace.scrub.interval.ms"),
             shards: Some(reader.number("millrace.shards")).filter(|shards| *shards > 0),
@@ -345,6 +346,18 @@ impl BrokerConfig {
     #[must_use]
     pub fn console_shows_records(&self) -> bool {
         Reader(&self.settings).boolean("millrace.console.records.enable")
+    }
+
+    /// `millrace.registry.listener`: the host, which is empty for every address, and the port.
+    #[must_use]
+    pub fn registry_listener(&self) -> Option<(String, u16)> {
+        registry::listener(&Reader(&self.settings)).ok().flatten()
+    }
+
+    /// `millrace.registry.ssl.enable`.
+    #[must_use]
+    pub fn registry_has_tls(&self) -> bool {
+        Reader(&self.settings).boolean(registry::TLS)
     }
 
     /// Whether the setting `name` was set explicitly, at startup or dynamically.

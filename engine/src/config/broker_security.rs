@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    BROKER_DEFINITIONS, BrokerConfig, Origin, SecurityProtocol, broker_definition,
+    BROKER_DEFINITIONS, BrokerConfig, Origin, REGISTRY_LISTENER, SecurityProtocol,
+    broker_definition,
     security::{METRICS_LISTENER, definition, is_of_listeners},
 };
 use crate::{text::shown_value, types::lean::LeanCollect};
@@ -24,8 +25,8 @@ impl BrokerConfig {
         let prefix = format!("listener.name.{}.", listener.to_ascii_lowercase());
         let given = self.startup().security.iter();
         let given = given.map(|(name, given)| (name.as_str(), given.value.to_string()));
-        let is_http =
-            listener == METRICS_LISTENER && self.listeners.iter().all(|it| it.name != listener);
+        let is_http = [METRICS_LISTENER, REGISTRY_LISTENER].contains(&listener)
+            && self.listeners.iter().all(|it| it.name != listener);
         let is_ssl = protocol == SecurityProtocol::Ssl && !is_http;
         let defaults =
             BROKER_DEFINITIONS.iter().filter_map(|it| Some((it.name, it.default?.into())));

@@ -191,6 +191,12 @@ pub(super) const OWN: &[Definition] = &[
          of the memory of the host or the cgroup, and at least 40 MB per shard and directory."),
     row("millrace.quorum.snapshot.entries", Rule::Integer(Int, 1, 100_000), Some("1000"),
         "A cluster member replaces its metadata log with a snapshot after this many entries."),
+    row("millrace.registry.listener", Rule::Text, None,
+        "The `HOST:PORT` on which this broker serves the schema registry over HTTP. An empty host \
+         binds all interfaces. By default it is not served. `millrace dev-cluster` turns it on."),
+    row("millrace.registry.ssl.enable", Rule::Boolean, Some("false"),
+        "Whether `millrace.registry.listener` uses HTTPS. Its own `ssl.*` settings have the \
+         prefix `listener.name.registry.`."),
     row("millrace.removed.voters", Rule::NodeIds, Some(""),
         "The nodes that have the controller role but do not vote. `millrace cluster \
          remove-voter` sets it. It cannot be set in a file."),

@@ -13,6 +13,7 @@ use super::{
     lookup::ruling_definition,
     nearest::nearest,
     reader::Reader,
+    registry::{self, REGISTRY_LISTENER},
     source::Given,
 };
 
@@ -134,8 +135,10 @@ pub(super) fn secured_listeners(reader: &Reader<'_>) -> Vec<(String, SecurityPro
     names.push(listener::peer_name(&reader.list("controller.listener.names")));
     let names = names.iter().filter_map(|text| text.split("://").next());
     let all = names.filter_map(|name| Some((name, listener::mapped(name, &map).ok()??)));
-    let has_https = reader.boolean("millrace.metrics.ssl.enable");
-    let all = all.chain(has_https.then_some((METRICS_LISTENER, SecurityProtocol::Ssl)));
+    let http =
+        [(METRICS_LISTENER, "millrace.metrics.ssl.enable"), (REGISTRY_LISTENER, registry::TLS)];
+    let https = http.into_iter().filter(|(_, setting)| reader.boolean(setting));
+    let all = all.chain(https.map(|(name, _)| (name, SecurityProtocol::Ssl)));
     let secured = all.filter(|(_, protocol)| *protocol != SecurityProtocol::Plaintext);
     secured.map(|(name, protocol)| (name.to_ascii_lowercase(), protocol)).collect()
 }
@@ -158,7 +161,7 @@ pub(super) fn has_known_prefix(reader: &Reader<'_>, name: &str, definition: &Def
     let map = reader.text("listener.security.protocol.map").unwrap_or_default();
     let mechanisms = ["", "PLAIN.", "SCRAM-SHA-256.", "SCRAM-SHA-512.", "OAUTHBEARER.", "GSSAPI."];
     let peer = listener::peer_name(&reader.list("controller.listener.names"));
-    let is_known = [METRICS_LISTENER, &peer].contains(&listener)
+    let is_known = [METRICS_LISTENER, REGISTRY_LISTENER, &peer].contains(&listener)
         || !matches!(listener::mapped(listener, &map), Ok(None));
     is_known && mechanisms.contains(&mechanism)
 }

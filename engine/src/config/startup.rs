@@ -25,12 +25,13 @@ use crate::text::{escape_controls, parse_bytes, parse_time, shown_value};
 const STRICT: &str = "millrace.config.strict";
 
 /// The settings that decide whether those of TLS, SASL and the authorizer are in use.
-const DECIDE_SECURITY: [&str; 5] = [
+const DECIDE_SECURITY: [&str; 6] = [
     AUTHORIZER,
     "controller.listener.names",
     "listener.security.protocol.map",
     "listeners",
     "millrace.metrics.ssl.enable",
+    "millrace.registry.ssl.enable",
 ];
 
 /// The settings of a startup.

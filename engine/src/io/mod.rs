@@ -27,6 +27,7 @@ pub(crate) mod meter;
 pub mod net;
 pub mod oneshot;
 mod port;
+mod priority;
 pub mod probe;
 mod race;
 pub mod rates;
@@ -48,6 +49,7 @@ use std::{
 
 use buf::{IoRange, Slice};
 pub use free_memory::total_memory_bytes;
+pub use priority::set_nice;
 pub use race::race;
 pub use sys::{allowed_cpus, keep_on};
 

@@ -30,7 +30,11 @@ pub mod writer;
 
 pub use format::{begin, begin_with_users, format, formatted_as};
 pub(crate) use image::ignored_settings::IgnoredSettings;
-pub use image::{Image, Topic, state::State};
+pub use image::{
+    Image, Topic,
+    schemas::{SCHEMAS_TOPIC, SCHEMAS_TOPIC_SETTINGS, missing_schema_setting},
+    state::State,
+};
 pub use local::LocalMetadata;
 pub use plans::{
     assignment::check_replicas,
@@ -48,7 +52,7 @@ pub(crate) use plans::{
 };
 pub use records::{
     features::Feature,
-    levels::{PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX},
+    levels::{PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX, REGISTRY_LEVEL},
     name::{CLUSTER_METADATA, check as check_topic_name},
     partition::{NO_LEADER, PartitionState, Replicas},
     record::Directory,

@@ -13,6 +13,7 @@
 //! - `groups`, `transactions`, `coordinators`: each kind, and the starting and ending of both.
 //! - `share_state`: opening and saving a share group's state at its coordinator.
 //! - `delivery`: share sessions, share-partitions and dead letters.
+//! - `schema_log`: reading and appending to the topic of the schema registry.
 //! - `replication`: in a cluster, the roles of its replicas and its links to other nodes.
 //! - `directories`: finding, placing and deleting partition directories.
 //! - `lifecycle`: opening, repairing, moving and deleting partitions.
@@ -44,6 +45,7 @@ mod replication;
 mod requests;
 mod routing;
 mod run;
+pub mod schema_log;
 mod share_state;
 mod sync;
 #[cfg(test)]

@@ -6,7 +6,8 @@
 //! adds transactional clients. A third adds two mirrors that copy one topic, and a fourth a share
 //! group. A fifth has tiered topics, and an object store that is slow, fails and writes late. A
 //! sixth has an operator who mixes up disks and follows the recovery procedures in any order,
-//! and a seventh one who mixes up buckets, their objects and clones of a node.
+//! and a seventh one who mixes up buckets, their objects and clones of a node. An eighth
+//! has schema registries that race on all nodes.
 //!
 //! The nodes run the real control plane, shards and logs. The safety rules are checked after every
 //! step, and liveness and the replicas' contents at the end. `MILLRACE_SIM_SEED` and
@@ -20,6 +21,7 @@ mod machine;
 mod network;
 mod node;
 mod queue;
+mod schemas;
 mod store;
 mod tiers;
 mod transactions;
@@ -473,6 +475,27 @@ fn a_share_response_before_the_save_brings_records_back() {
 fn a_share_token_that_is_ignored_brings_records_back() {
     let run = |seed| run_queue(seed, &[Fault::DeposedLeader]);
     assert_found(AnyBug::IgnoreShareToken, run, |it| it.starts_with(queue::RETURNED));
+}
+
+fn run_registries(seed: u64, faults: &[Fault]) -> Result<u64, String> {
+    run_world(World::new(seed).with_registries(), faults)
+}
+
+#[test]
+fn racing_registries_give_an_id_one_schema_and_lose_none() {
+    let faults = all_faults_and(&[Fault::IsolatedSchemaLeader; 3]);
+    run_seeds("racing_registries", 4, |seed| run_registries(seed, &faults));
+}
+
+#[test]
+fn a_bug_against_each_registry_rule_is_caught() {
+    let bugs = [
+        (AnyBug::AppendSchemaAtAnyOffset, Fault::Heal, schemas::REUSED),
+        (AnyBug::TrustSchemaLeader, Fault::IsolatedSchemaLeader, schemas::UNKNOWN),
+    ];
+    for (bug, fault, violation) in bugs {
+        assert_found(bug, |seed| run_registries(seed, &[fault]), |it| it.starts_with(violation));
+    }
 }
 
 const UNCLEAN_ELECTION: Fault = Fault::Tier(TierFault::UncleanElection);

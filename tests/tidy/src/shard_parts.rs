@@ -13,7 +13,7 @@ use super::{
 const SHARD: &str = "engine/src/shard/";
 
 /// Each part may depend only on the parts before it. `Shard` stands for the root module's types.
-const PARTS: [&str; 23] = [
+const PARTS: [&str; 24] = [
     "failure",
     "sync",
     "values",
@@ -30,6 +30,7 @@ const PARTS: [&str; 23] = [
     "share_state",
     "coordinators",
     "delivery",
+    "schema_log",
     "replication",
     "directories",
     "lifecycle",

@@ -9,6 +9,7 @@ mod limit_use;
 mod records;
 mod removals;
 mod replicated;
+pub(super) mod schemas;
 pub(super) mod state;
 pub(super) mod tiers;
 

@@ -14,6 +14,7 @@ pub(super) mod planner;
 mod quotas;
 mod reassignment;
 pub(super) mod restore;
+mod schemas;
 mod security;
 mod settings;
 mod shard_balance;

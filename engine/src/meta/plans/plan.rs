@@ -300,6 +300,7 @@ impl State {
             let message = "Topic deletion is disabled (delete.topic.enable is false).";
             return Err(Refusal::TopicDeletionDisabled(message.to_owned()));
         }
+        self.protect_schemas(topic, "delete")?;
         Ok(Plan::new(MetaRecord::TopicRemoved(topic.id), false, PlanOutcome::Deleted(topic.id)))
     }
 
@@ -325,6 +326,7 @@ impl State {
                  increase."
             )));
         };
+        self.protect_schemas(topic, "add partitions to")?;
         self.check_partition_limit(count)?;
         self.check_total(added)?;
         let factor = topic.partitions.first().map_or(1, |it| it.replicas.len() - it.removing.len());
@@ -355,6 +357,7 @@ impl State {
     ) -> Result<Plan, Refusal> {
         self.check_overrides(&overrides)?;
         self.check_tiering(&topic.name, Some(topic), &overrides)?;
+        self.keep_schemas_compacted(topic, &overrides)?;
         let answer = PlanOutcome::Altered(topic.id);
         if overrides == topic.overrides {
             // A change to what already is so is common in tools that declare a wanted state.

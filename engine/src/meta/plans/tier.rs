@@ -10,7 +10,7 @@ use super::{
 use crate::{
     config::{Overrides, TIER_RESTORE, TierAction, TierRequest, TierSettings, TopicConfig},
     meta::{
-        image::{Image, Topic, state::State},
+        image::{Image, Topic, schemas::SCHEMAS_TOPIC, state::State},
         records::{levels::TIER_LEVEL, name::CLUSTER_METADATA, record::MetaRecord},
     },
     types::{Tier, TierId, TierState, TopicId},
@@ -70,7 +70,7 @@ impl State {
             }
             TierChange::Begin { topic, is_backup } => {
                 let topic = image.topic_by_id(topic);
-                let topic = topic.filter(|it| it.is_to_be_tiered() == Some(is_backup));
+                let topic = topic.filter(|it| it.is_to_be_tiered(image) == Some(is_backup));
                 topic.map(|it| Tier::new(new_id, it.id, it.name.clone(), is_backup))
             }
             TierChange::Ready(id, ready) => {
@@ -154,9 +154,12 @@ impl Topic {
     }
 
     /// `Some` if it is to have a tier, with whether that is a backup.
-    pub(crate) fn is_to_be_tiered(&self) -> Option<bool> {
+    pub(crate) fn is_to_be_tiered(&self, image: &Image) -> Option<bool> {
         let holds_offsets = &*self.name == "__consumer_offsets";
-        (holds_offsets || TierSettings::is_enabled(&self.overrides))
+        let holds_schemas = self.config.cleanup_policy.compact
+            && (image.is_registry_topic(self)
+                || &*self.name == SCHEMAS_TOPIC && image.tier_of(self.id).is_some());
+        (holds_offsets || holds_schemas || TierSettings::is_enabled(&self.overrides))
             .then_some(holds_offsets || self.config.cleanup_policy.compact)
     }
 }

@@ -7,6 +7,7 @@
 
 mod active;
 mod append_pause;
+pub(super) mod conditional;
 pub(super) mod deletion;
 pub(super) mod events;
 pub(super) mod listeners;
@@ -34,6 +35,7 @@ use std::{
 
 use self::{
     append_pause::AppendPause,
+    conditional::Barriers,
     events::{Events, FaultKind},
     listeners::Listeners,
     mirror::Mirroring,
@@ -66,7 +68,7 @@ struct Wanted {
     acks: i8,
     now_ms: i64,
     reply: ProduceReply,
-    /// Why a transactional batch, a marker or a mirrored batch is written.
+    /// Why the batch is written, unless it is an ordinary one.
     purpose: Option<Box<Purpose>>,
 }
 
@@ -95,6 +97,7 @@ pub(in crate::shard) struct Partition<E: Env> {
     stalled: RefCell<VecDeque<(Wanted, Reserved)>>,
     producers: RefCell<TransactionalProducers>,
     pub(in crate::shard) mirroring: Mirroring<E>,
+    barriers: Barriers,
     tiered: Tiered,
     watchers: RefCell<Watchers>,
     pub(in crate::shard) listeners: Listeners,
@@ -144,6 +147,7 @@ impl<E: Env> Partition<E> {
             stalled: RefCell::default(),
             producers: RefCell::default(),
             mirroring: Mirroring::new(id, table.context().clone()),
+            barriers: Barriers::default(),
             tiered: Tiered::default(),
             watchers: RefCell::default(),
             listeners: Listeners::default(),
@@ -315,6 +319,7 @@ impl<E: Env> Partition<E> {
         }
         let refusal = match wanted.purpose.as_deref() {
             Some(&Purpose::Mirrored(epoch)) => return self.append_mirrored(wanted, epoch),
+            Some(&Purpose::Conditional(condition)) => return self.append_if(wanted, condition),
             Some(Purpose::Marker(..)) => None,
             Some(Purpose::Records(_)) | None => {
                 self.mirroring.refuses_producer(&wanted.batch.header, &self.log.borrow())

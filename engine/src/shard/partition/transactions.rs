@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{Partition, ProduceReply, Wanted, stalled, stalled::Reserved};
+use super::{Partition, ProduceReply, Wanted, conditional::Condition, stalled, stalled::Reserved};
 use crate::{
     batch::{Accepted, EndMarker, Header},
     io::Env,
@@ -19,13 +19,15 @@ use crate::{
     types::{LeaderEpoch, ProducerId, ProducerIdAndEpoch},
 };
 
-/// Why a mirrored batch, or one with the transactional flag, is written.
+/// Why a mirrored or conditional batch, or one with the transactional flag, is written.
 pub(super) enum Purpose {
     Records(Claim),
     /// It ends the transaction with this number. An operator's abort has no number.
     Marker(EndMarker, Option<i64>),
     /// It is copied by the mirror with this first leader epoch.
     Mirrored(LeaderEpoch),
+    /// The schema registry writes it.
+    Conditional(Condition),
 }
 
 /// What this leader knows of one transactional producer, beyond what the log knows.
@@ -183,7 +185,7 @@ impl<E: Env> Partition<E> {
                 return self.append_marker(wanted, marker, number);
             }
             Some(Purpose::Records(claim)) => Some(claim.clone()),
-            Some(Purpose::Mirrored(_)) | None => None,
+            Some(Purpose::Mirrored(_) | Purpose::Conditional(_)) | None => None,
         };
         let waits =
             self.producers.borrow().all.get(&producer.id).is_some_and(|it| !it.waiting.is_empty());

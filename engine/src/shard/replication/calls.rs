@@ -20,6 +20,7 @@ use crate::{
         failure::Failure,
         requests::Request,
         routing::RemoteLeaders,
+        schema_log::peer::SchemaCall,
         share_state::peer::StateRequest,
         sync::join::{Join, Slot},
         transactions::peer::PeerRequest,
@@ -36,6 +37,7 @@ pub(super) enum Incoming {
     Transaction((TopicPartition, PeerRequest)),
     ShareState(StateRequest),
     DeadLetters(WriteLetters),
+    Schemas(SchemaCall),
 }
 
 impl Incoming {
@@ -46,6 +48,7 @@ impl Incoming {
             .map(Self::Transaction)
             .or_else(|_| StateRequest::decode(bytes).map(Self::ShareState))
             .or_else(|_| WriteLetters::decode(bytes).map(Self::DeadLetters))
+            .or_else(|_| SchemaCall::decode(bytes).map(Self::Schemas))
             .ok()
             .map(|call| (target, call))
     }
@@ -59,6 +62,7 @@ impl<E: Env> Request<E> for Incoming {
             Self::Transaction((to, it)) => shard.serve_peer(to, it).await.map(Permit::encode),
             Self::ShareState(request) => Ok(request.serve(shard).await.encode()),
             Self::DeadLetters(request) => request.serve(shard).await.map(|()| Vec::new()),
+            Self::Schemas(request) => request.serve(shard).await,
         }
     }
 }

@@ -52,6 +52,8 @@ pub enum Fault {
     InterruptedCommit,
     /// Aimed: a leader or the coordinator crashes just after a share consumer got a confirmation.
     InterruptedAcknowledgement,
+    /// Aimed: the leader of the schema registry's topic is cut off from all other nodes.
+    IsolatedSchemaLeader,
     /// A node gets a full, hung or slow disk, or a stuck shard, among whatever else is wrong.
     Sickness,
     /// All nodes get slow and uneven fsyncs, among whatever else is wrong.
@@ -168,6 +170,7 @@ impl World {
             Fault::LostTail => self.lose_tail()?,
             Fault::InterruptedCommit => self.interrupt_commit()?,
             Fault::InterruptedAcknowledgement => self.interrupt_acknowledgement()?,
+            Fault::IsolatedSchemaLeader => self.isolate_schema_leader()?,
             Fault::Sickness => self.sicken_any(at),
             Fault::Slowness => self.slow_down(),
             Fault::SlowNode => self.observe_slow_node(at)?,

@@ -8,6 +8,7 @@ mod mirror;
 pub mod operator;
 mod queue;
 pub mod routine;
+mod schemas;
 pub mod sickness;
 pub mod slowness;
 pub mod tiers;
@@ -31,6 +32,7 @@ use crate::{
     machine::{Ending, Machine, VOTERS},
     network::Wires,
     queue::Queue,
+    schemas::Registries,
     tiers::Tiers,
     transactions,
     watchers::Watchers,
@@ -70,6 +72,7 @@ pub struct World {
     wants_queue: bool,
     queue: Option<Queue>,
     watchers: Option<Watchers>,
+    registries: Option<Registries>,
     tiers: Option<Tiers>,
     wants_restore: bool,
     /// Whether this cluster was started from the bucket of the first one.
@@ -127,6 +130,7 @@ impl World {
             wants_queue: false,
             queue: None,
             watchers: None,
+            registries: None,
             tiers: None,
             wants_restore: false,
             is_restored: false,
@@ -163,6 +167,7 @@ impl World {
             }
             acknowledged => acknowledged?,
         }
+        self.check_schemas()?;
         self.is_loaded = false;
         let until_ms = self.now_ms + 100;
         self.await_scrub()?;
@@ -185,6 +190,7 @@ impl World {
     pub fn suffer(&mut self, faults: &[Fault], faulty_ms: usize) -> Result<(), String> {
         self.form()?;
         self.create_queue()?;
+        self.create_schemas()?;
         self.start_tiers()?;
         let end_ms = self.now_ms + faulty_ms;
         while self.now_ms < end_ms {
@@ -360,6 +366,10 @@ impl World {
         }
         if let Some(queue) = &self.queue {
             let verdict = queue.step(&self.machines, &mut self.random);
+            verdict.map_err(|text| format!("{text}, at {} ms", self.now_ms))?;
+        }
+        if let Some(registries) = &self.registries {
+            let verdict = registries.step(&self.machines, &mut self.random);
             verdict.map_err(|text| format!("{text}, at {} ms", self.now_ms))?;
         }
         if let Some(watchers) = self.watchers.as_ref().filter(|_| self.is_loaded) {
