@@ -72,7 +72,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("tokio_rustls", HTTP),
     ("rustls", &["net/src/security/"]),
     ("rustls_native_certs", &["net/src/security/tls/trust.rs"]),
-    ("aws_lc_rs", &["net/src/security/"]),
+    ("aws_lc_rs", &["net/src/security/", "net/src/registry/schema.rs"]),
     ("p12_keystore", &["net/src/security/keystore/"]),
     ("pkcs8", &["net/src/security/keystore/"]),
     ("x509_cert", &["net/src/security/certificate.rs"]),
@@ -85,6 +85,9 @@ const HOMES: &[(&str, &[&str])] = &[
             "net/src/security/",
             "net/src/admin/",
             "net/src/monitor/console/records/",
+            "net/src/client/registry/",
+            "net/src/registry/",
+            "formats/src/",
             "tools/src/",
             "tests/",
         ],
@@ -96,12 +99,24 @@ const HOMES: &[(&str, &[&str])] = &[
     ("clap_complete", &["tools/src/manual.rs"]),
     ("clap_mangen", &["tools/src/manual.rs"]),
     ("sd_notify", &["tools/src/systemd.rs"]),
-    ("serde", &["bench/src/"]),
+    ("apache_avro", &["formats/src/avro/"]),
+    ("num_bigint", &["formats/src/avro/"]),
+    ("protox", &["formats/src/protobuf/"]),
+    ("prost_reflect", &["formats/src/protobuf/"]),
+    ("boon", &["formats/src/json_schema/"]),
+    ("serde", &["bench/src/", "formats/src/", "net/src/registry/"]),
     (
         "serde_json",
         &[
             "tools/src/logging/",
             "tools/src/places.rs",
+            "tools/src/schemas/",
+            "tools/src/mirror/schemas.rs",
+            "formats/src/",
+            "net/src/registry/",
+            "net/src/client/registry/",
+            "tests/src/registry.rs",
+            "tests/suites/registry/",
             "tools/src/cluster/plan_file.rs",
             "net/src/monitor/console/",
             "net/src/security/",
@@ -128,6 +143,7 @@ const HOMES: &[(&str, &[&str])] = &[
         "nix",
         &[
             "tools/src/daemon/",
+            "tools/src/schemas/worker.rs",
             "tools/src/tune/",
             "bench/src/accounting/process.rs",
             "tools/src/profiles/file.rs",
@@ -143,6 +159,8 @@ const HOMES: &[(&str, &[&str])] = &[
         "minreq",
         &[
             "bench/src/accounting/prometheus.rs",
+            "tests/src/registry.rs",
+            "tests/suites/registry/",
             "tests/suites/protocol/connection_tuning.rs",
             "tests/suites/protocol/fetch_watches/counters.rs",
             "tests/suites/node/monitoring/",
@@ -177,17 +195,20 @@ const HOMES: &[(&str, &[&str])] = &[
     ("libc", LIBC),
 ];
 
-/// The metrics listener, and calls to an OAuth provider.
+/// The metrics listener, the schema registry, and calls to an OAuth provider.
 const HTTP: &[&str] = &[
     "net/src/admin/",
     "net/src/bucket/",
     "net/src/security/endpoint.rs",
     "net/src/security/tls/https.rs",
     "net/src/security/transport.rs",
+    "net/src/registry/",
+    "net/src/client/registry/",
 ];
 
 /// The same, and the durable sink, which uses only its channels.
-const TOKIO: &[&str] = &[HTTP[0], HTTP[1], HTTP[2], HTTP[3], HTTP[4], "net/src/sink/"];
+const TOKIO: &[&str] =
+    &[HTTP[0], HTTP[1], HTTP[2], HTTP[3], HTTP[4], HTTP[5], HTTP[6], "net/src/sink/"];
 
 /// Commands, and what is a flag of one wherever it is defined.
 const CLAP: &[&str] = &[

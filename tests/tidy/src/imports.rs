@@ -6,11 +6,12 @@
 use super::{Finding, Source, source};
 
 /// Crates and the crates of this workspace they may depend on, in any section of `Cargo.toml`.
-const CRATES: [(&str, &[&str]); 5] = [
+const CRATES: [(&str, &[&str]); 6] = [
     ("engine", &[]),
+    ("formats", &[]),
     ("net", &["engine"]),
     ("bench", &["engine", "net"]),
-    ("tools", &["engine", "net", "bench"]),
+    ("tools", &["engine", "formats", "net", "bench"]),
     ("tests", &["engine", "net", "bench", "tools"]),
 ];
 
@@ -93,7 +94,7 @@ const ENGINE: [(&str, &[&str]); 30] = [
 ];
 
 /// Modules of `net` and the modules of it that each may name.
-const NET: [(&str, &[&str]); 18] = [
+const NET: [(&str, &[&str]); 19] = [
     ("limits", &[]),
     ("wire", &[]),
     ("security", &["wire", "limits"]),
@@ -106,7 +107,11 @@ const NET: [(&str, &[&str]); 18] = [
     ("bucket", &["security", "limits"]),
     ("telemetry", &["limits"]),
     ("recorder", &["telemetry", "wire", "limits"]),
-    ("monitor", &["admin", "client", "recorder", "security", "telemetry", "wire", "limits"]),
+    ("registry", &["admin", "client", "handler", "security", "limits"]),
+    (
+        "monitor",
+        &["admin", "client", "recorder", "registry", "security", "telemetry", "wire", "limits"],
+    ),
     ("client", &["security", "wire"]),
     ("sink", &["wire", "limits"]),
     ("broker", &["*"]),

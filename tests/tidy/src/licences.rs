@@ -3,13 +3,14 @@
 use std::{collections::BTreeSet, io, path::Path, process::Command};
 
 /// Licences that ask of a distributed binary only that their notices are kept.
-const ALLOWED: [&str; 8] = [
+const ALLOWED: [&str; 9] = [
     "Apache-2.0",
     "Apache-2.0 WITH LLVM-exception",
     "BSD-2-Clause",
     "BSD-3-Clause",
     "ISC",
     "MIT",
+    "MIT-0",
     "Unicode-3.0",
     "Zlib",
 ];

@@ -1,0 +1,187 @@
+//! Identity, compatibility and records, in each of the formats.
+
+use serde_json::{Value, json};
+
+use super::{Codec, Source};
+
+fn avro(fields: &Value) -> Source {
+    Source::new("AVRO", &json!({"type": "record", "name": "R", "fields": fields}).to_string())
+}
+
+fn proto(body: &str) -> Source {
+    Source::new("PROTOBUF", &format!("syntax = \"proto3\";\npackage p;\n{body}"))
+}
+
+fn json_schema(schema: &Value) -> Source {
+    Source::new("JSON", &schema.to_string())
+}
+
+fn canonical(source: &Source) -> String {
+    source.identify().expect("a schema").canonical
+}
+
+/// `named` is a word of the refusal, or empty if `reader` can read `writer`.
+#[track_caller]
+fn assert_reads(reader: &Source, writer: &Source, named: &str) {
+    let problems = reader.problems_reading(writer).expect("two schemas").join("; ");
+    assert_eq!(problems.is_empty(), named.is_empty(), "{}: {problems}", reader.text);
+    assert!(problems.contains(named), "{problems}");
+}
+
+#[track_caller]
+fn assert_round_trip(source: &Source, line: &str) -> Vec<u8> {
+    let codec = Codec::for_writing(source, None).expect("a codec");
+    let record = codec.encode(line).expect("a record");
+    assert_eq!(codec.decode(&record).expect("JSON"), line);
+    record
+}
+
+#[test]
+fn an_avro_schema_keeps_its_identity_in_every_spelling() {
+    let plain = r#"{"type":"record","name":"a.R","fields":[{"name":"x","type":"int"}]}"#;
+    let other = "\u{feff}{\"namespace\": \"a\",\r\n\"name\":\"R\",\"type\":\"record\",\r\n\
+                 \"fields\":[{\"type\":{\"type\":\"int\"},\"name\":\"x\"}]}\r\n";
+    assert_eq!(canonical(&Source::new("AVRO", plain)), canonical(&Source::new("AVRO", other)));
+    let with = |more: Value| canonical(&avro(&json!([more])));
+    let bare = with(json!({"name": "x", "type": ["null", "int"]}));
+    assert_ne!(bare, with(json!({"name": "x", "type": ["null", "int"], "default": null})));
+    assert_ne!(bare, with(json!({"name": "x", "type": ["null", "int"], "doc": "an x"})));
+}
+
+#[test]
+fn avro_follows_the_rules_of_schema_resolution() {
+    let old = avro(&json!([{"name": "count", "type": "int"}]));
+    for (fields, named) in [
+        (json!([]), ""),
+        (json!([{"name": "count", "type": "long"}]), ""),
+        (json!([{"name": "count", "type": ["null", "double"]}]), ""),
+        (json!([{"name": "total", "aliases": ["count"], "type": "int"}]), ""),
+        (json!([{"name": "note", "type": "string", "default": ""}]), ""),
+        (json!([{"name": "note", "type": "string"}]), "note"),
+        (json!([{"name": "count", "type": "string"}]), "count"),
+    ] {
+        assert_reads(&avro(&fields), &old, named);
+    }
+}
+
+#[test]
+fn a_change_behind_an_avro_reference_is_found() {
+    let with = |kind: &str| {
+        let mut source = avro(&json!([{"name": "home", "type": "A"}]));
+        let fields = json!([{"name": "zip", "type": kind}]);
+        source.import("A", &json!({"type": "record", "name": "A", "fields": fields}).to_string());
+        source.validate().expect("a valid schema");
+        source
+    };
+    assert_reads(&with("long"), &with("int"), "");
+    assert_reads(&with("int"), &with("long"), "zip");
+}
+
+#[test]
+fn avro_records_keep_longs_and_decimals_exact() {
+    let price = json!({"type": "bytes", "logicalType": "decimal", "precision": 30, "scale": 2});
+    let source = avro(&json!([{"name": "id", "type": "long"}, {"name": "price", "type": price}]));
+    assert_round_trip(&source, r#"{"id":9223372036854775807,"price":1234567890123456789012.50}"#);
+    let source = avro(&json!([{"name": "a", "type": "long"}, {"name": "b", "type": "string"}]));
+    // The example of Avro's specification.
+    assert_eq!(assert_round_trip(&source, r#"{"a":27,"b":"foo"}"#), b"\x36\x06foo");
+}
+
+#[test]
+fn a_declared_size_in_an_avro_record_is_not_believed() {
+    let huge = b"\xfe\xff\xff\xff\xff\xff\xff\xff\x7f";
+    for kind in [json!("string"), json!({"type": "array", "items": "null"})] {
+        let codec = Codec::for_reading(&avro(&json!([{"name": "a", "type": kind}])));
+        codec.expect("a codec").decode(huge).expect_err("too short");
+    }
+}
+
+#[test]
+fn printed_protobuf_finds_itself() {
+    let source = proto(
+        r#"import "google/protobuf/timestamp.proto"; import "google/type/money.proto";
+        import "confluent/meta.proto";
+        option java_package = "com.example";
+        message M {
+          map<string, N> by_name = 1; optional int32 count = 2 [deprecated = true];
+          oneof choice { string a = 3; google.type.Money b = 4; }
+          repeated google.protobuf.Timestamp at = 5;
+          bytes price = 6 [(confluent.field_meta) = { params: [{ key: "scale", value: "2" }] }];
+          reserved 9 to 11; reserved "old";
+          message N { E e = 1; enum E { NONE = 0; } }
+        }
+        service S { rpc Get(M) returns (stream M); }"#,
+    );
+    source.validate().expect("a valid schema");
+    let printed = canonical(&source);
+    for kept in ["map<string, ", "optional int32 count", "oneof choice", "scale", "stream"] {
+        assert!(printed.contains(kept), "{kept}: {printed}");
+    }
+    assert_eq!(canonical(&Source::new("PROTOBUF", &printed)), printed);
+    let windows = format!("\u{feff}{}", source.text.replace('\n', "\r\n"));
+    assert_eq!(canonical(&Source::new("PROTOBUF", &windows)), printed);
+}
+
+#[test]
+fn protobuf_fields_may_change_if_their_encoding_stays() {
+    let old = proto("message M { int32 count = 1; oneof o { string a = 2; string b = 3; } }");
+    for (body, named) in [
+        ("message M { int64 total = 1; oneof o { string a = 2; bytes b = 3; } bool c = 4; }", ""),
+        ("message M { oneof o { string a = 2; string b = 3; } }", ""),
+        ("message M { string count = 1; oneof o { string a = 2; string b = 3; } }", "count"),
+        ("message M { int32 count = 1; oneof o { string a = 2; } }", "b"),
+        ("message Other {}", "M"),
+    ] {
+        assert_reads(&proto(body), &old, named);
+    }
+}
+
+#[test]
+fn a_protobuf_record_starts_with_its_message_index() {
+    let source = proto("message M { int32 a = 1; } message N { int32 b = 1; }");
+    assert_eq!(assert_round_trip(&source, r#"{"a":150}"#), b"\x00\x08\x96\x01");
+    let second = Codec::for_writing(&source, Some("N")).expect("a codec");
+    assert_eq!(second.encode(r#"{"b":1}"#).expect("a record"), b"\x02\x02\x08\x01");
+    second.decode(b"\x02\x08\x08\x01").expect_err("no fifth message");
+}
+
+#[test]
+fn a_json_reader_must_accept_all_that_the_writer_allows() {
+    let closed = |properties: Value, required: &[&str]| {
+        json_schema(&json!({"type": "object", "properties": properties, "required": required,
+            "additionalProperties": false}))
+    };
+    let old = closed(json!({"count": {"type": "integer", "maximum": 9}}), &[]);
+    for (new, named) in [
+        (closed(json!({"count": {"type": "number"}, "note": {"type": "string"}}), &[]), ""),
+        (closed(json!({"count": {"type": ["integer", "null"]}}), &[]), ""),
+        (closed(json!({"count": {"type": "integer", "maximum": 8}}), &[]), "count"),
+        (closed(json!({"count": {"type": "integer"}}), &["count"]), "count"),
+        (closed(json!({}), &[]), "count"),
+    ] {
+        assert_reads(&new, &old, named);
+    }
+    let open =
+        |properties: Value| json_schema(&json!({"type": "object", "properties": properties}));
+    assert_reads(&open(json!({"note": {"type": "string"}})), &open(json!({})), "note");
+}
+
+#[test]
+fn json_records_are_checked_against_references() {
+    let mut source = json_schema(&json!({"properties": {"home": {"$ref": "home.json"}}}));
+    source.import("home.json", r#"{"type":"object","required":["zip"]}"#);
+    assert_round_trip(&source, r#"{"home":{"zip":12345678901234567890123}}"#);
+    let codec = Codec::for_writing(&source, None).expect("a codec");
+    assert!(codec.encode(r#"{"home":{}}"#).expect_err("no zip").contains("zip"));
+    let look_ahead = json_schema(&json!({"type": "string", "pattern": "^(?!x).*$"}));
+    look_ahead.validate().expect("JavaScript has this pattern");
+}
+
+#[test]
+fn a_schema_cannot_refer_to_a_file() {
+    let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../packaging/helm/millrace");
+    let file = format!("{manifest}/values.schema.json");
+    assert!(std::path::Path::new(&file).exists());
+    json_schema(&json!({"$ref": format!("file://{file}")})).validate().expect_err("no such file");
+    proto(&format!("import \"{file}\";")).validate().expect_err("no such file");
+}
