@@ -17,6 +17,7 @@ pub mod limits;
 mod monitor;
 mod peer;
 pub mod recorder;
+mod registry;
 mod released;
 pub mod security;
 pub mod session;

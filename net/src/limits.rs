@@ -2,10 +2,12 @@
 //! scales the per-shard memory budgets down, see `MemoryScale`.
 
 mod overload;
+mod registry;
 
 use std::time::Duration;
 
 pub use self::overload::*;
+pub(crate) use self::registry::*;
 #[expect(deprecated, reason = "its released path")]
 pub use crate::released::{
     limits::{SEND_PIECE_SHORT_BYTES, SEND_RATE_MIN_BYTES_PER_S, UNSENT_GRACE_SHORT},

@@ -2,7 +2,6 @@
 
 use std::{borrow::Cow, net::IpAddr};
 
-use base64::{Engine, prelude::BASE64_STANDARD};
 use http_body_util::Full;
 pub(crate) use hyper::StatusCode as Status;
 use hyper::{
@@ -13,6 +12,7 @@ use hyper::{
 use tokio::sync::oneshot;
 
 use super::Site;
+use crate::security::http_login::Credentials;
 
 /// A page may load scripts, styles and data only from this server, and may not turn text into HTML.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
@@ -31,17 +31,28 @@ const HEADERS: [(&str, &str); 5] = [
 ];
 
 /// The other side of a connection.
-pub(super) struct Client {
+pub(crate) struct Client {
     pub(super) address: IpAddr,
     /// The user of its verified certificate.
     pub(super) user: Option<String>,
 }
 
-/// What a client logs in with. Only the user of a certificate is verified already.
-pub(crate) enum Credentials<'a> {
-    Certificate(&'a str),
-    Password { user: String, password: String },
-    Token(&'a str),
+impl Client {
+    pub(crate) fn address(&self) -> IpAddr {
+        self.address
+    }
+
+    pub(crate) fn user(&self) -> Option<&str> {
+        self.user.as_deref()
+    }
+}
+
+/// Whether a `Host` header is one that no DNS server controls.
+pub(crate) fn is_local_name(host: &str) -> bool {
+    let with_port = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
+    let name = with_port.map_or(host, |(name, _)| name);
+    name.eq_ignore_ascii_case("localhost")
+        || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
 
 /// A GET or HEAD request.
@@ -65,16 +76,7 @@ impl Request<'_> {
 
     /// The `Authorization` header, or else the client's certificate.
     pub(crate) fn credentials(&self) -> Option<Credentials<'_>> {
-        let (scheme, value) = self.authorization.split_once(' ').unwrap_or_default();
-        match scheme.to_ascii_lowercase().as_str() {
-            "basic" => {
-                let text = String::from_utf8(BASE64_STANDARD.decode(value.trim()).ok()?).ok()?;
-                let (user, password) = text.split_once(':')?;
-                Some(Credentials::Password { user: user.into(), password: password.into() })
-            }
-            "bearer" => Some(Credentials::Token(value.trim())),
-            _ => self.client.user.as_deref().map(Credentials::Certificate),
-        }
+        Credentials::of(self.authorization, self.client.user())
     }
 
     /// The `Host` header; empty if there is none.

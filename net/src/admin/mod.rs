@@ -21,8 +21,7 @@ use hyper_util::rt::TokioIo;
 use millrace_engine::config::METRICS_LISTENER;
 use tokio::{runtime, sync::oneshot, time};
 
-use self::message::Client;
-pub(crate) use self::message::{Credentials, Reply, Request, Response, Status};
+pub(crate) use self::message::{Client, Reply, Request, Response, Status, is_local_name};
 use crate::limits::{
     ACCEPT_PAUSE, METRICS_CLIENTS, METRICS_DEADLINE, METRICS_HEADERS, METRICS_REQUEST_BYTES,
     REPORT_INTERVAL,
@@ -119,35 +118,39 @@ async fn accept(
         clients.retain(|client| !client.is_finished());
         let surplus = (clients.len() + 1).saturating_sub(METRICS_CLIENTS);
         clients.drain(..surplus).for_each(|oldest| oldest.abort());
-        let serving = Box::pin(open(stream, address.ip(), tls.clone(), site.clone()));
+        let opening = open(stream, address.ip(), tls.clone(), METRICS_LISTENER);
+        let site = site.clone();
+        let serving = Box::pin(async move {
+            if let Some((stream, client)) = opening.await {
+                serve(stream, client, site).await;
+            }
+        });
         clients.push_back(tokio::spawn(time::timeout(timeout, serving)));
         // In a burst of connections, each gets its turn before later ones can replace it.
         tokio::task::yield_now().await;
     }
 }
 
-async fn open(
+/// Runs the TLS handshake of an HTTP listener, if it has one. The audit log names the `listener`.
+pub(crate) async fn open(
     stream: tokio::net::TcpStream,
     address: IpAddr,
     tls: Option<Arc<tls::Context>>,
-    site: Arc<dyn Site>,
-) {
-    let Some(tls) = tls else {
-        return serve(Box::new(stream), Client { address, user: None }, site).await;
-    };
-    let refuse = |reason: &str| audit::failed_login(METRICS_LISTENER, address, None, reason);
-    let stream = match tokio_rustls::TlsAcceptor::from(tls.server_config()).accept(stream).await {
-        Ok(stream) => Box::new(stream),
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            return refuse(&format!("TLS: {error}"));
+    listener: &str,
+) -> Option<(Transport, Client)> {
+    let Some(tls) = tls else { return Some((Box::new(stream), Client { address, user: None })) };
+    let refuse = |reason: &str| audit::failed_login(listener, address, None, reason);
+    let accepted = tokio_rustls::TlsAcceptor::from(tls.server_config()).accept(stream).await;
+    let accepted = accepted.inspect_err(|error| {
+        if error.kind() == io::ErrorKind::InvalidData {
+            refuse(&format!("TLS: {error}"));
         }
-        Err(_) => return,
-    };
+    });
+    let stream = Box::new(accepted.ok()?);
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    match certificate.map(|der| tls.user(der)).transpose() {
-        Ok(user) => serve(stream, Client { address, user }, site).await,
-        Err(reason) => refuse(&reason),
-    }
+    let user =
+        certificate.map(|der| tls.user(der)).transpose().inspect_err(|it| refuse(it)).ok()?;
+    Some((stream, Client { address, user }))
 }
 
 async fn serve(stream: Transport, client: Client, site: Arc<dyn Site>) {

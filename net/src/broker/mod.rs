@@ -13,6 +13,7 @@ mod directory_watch;
 mod limit_warnings;
 mod member;
 mod peer_address;
+mod registry;
 mod replay;
 mod resources;
 mod route;
@@ -61,11 +62,12 @@ use self::{
     directory_watch::DirectoryWatch,
     route::Route,
 };
+pub use crate::registry::WorkerCommand;
 use crate::{
     admin,
     bucket::Store,
     conn::ConnectionCounts,
-    handler::Nodes,
+    handler::{Nodes, TopicQueue},
     monitor::{MetadataWatch, Monitor},
     recorder::{LoadBoard, ShardFeed},
     security::NodeSecurity,
@@ -108,6 +110,8 @@ struct Plan {
     /// The store of tiered storage, if one is set.
     store: Option<Store>,
     last_uploads: Arc<tiering::LastUploads>,
+    /// The requests of the schema registry to the first shard, if it is on.
+    schemas: Option<Arc<TopicQueue>>,
     /// What the shards cannot open, for all of them to tell.
     offline: OfflinePartitions,
     ready: Mutex<mpsc::SyncSender<Result<Ready>>>,
@@ -135,6 +139,7 @@ pub struct Running {
     addresses: Vec<SocketAddr>,
     monitor: Arc<Monitor>,
     metrics: Option<admin::Server>,
+    registry: Option<crate::registry::Server>,
     summary: String,
     directories: DirectoryWatch,
 }
@@ -144,9 +149,23 @@ pub struct Running {
 /// # Errors
 /// One line: what, where, what to do. Nothing is left running.
 pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
+    start_with_worker(config, options, None)
+}
+
+/// As [`start`]. The schema registry needs a `worker`, and is refused without one.
+///
+/// # Errors
+/// As [`start`].
+pub fn start_with_worker(
+    config: BrokerConfig,
+    options: RuntimeOptions,
+    worker: Option<WorkerCommand>,
+) -> Result<Running> {
+    let registry = registry::prepare(&config, worker)?;
     let mut running = start_unwatched(config, options)?;
     let stop = running.stopper();
-    if let Err(error) = running.directories.start(stop) {
+    let started = registry.map_or(Ok(()), |it| running.serve_registry(it));
+    if let Err(error) = started.and_then(|()| running.directories.start(stop)) {
         running.stopper()();
         return running.wait().and(Err(error));
     }
@@ -197,6 +216,7 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
         journal_demand: JournalDemand::default(),
         store,
         last_uploads: Arc::default(),
+        schemas: config.registry_listener().map(|_| Arc::default()),
         offline: OfflinePartitions::default(),
         connection_counts: ConnectionCounts::new(&config),
         loads: LoadBoard::new(options.shards, options.allow_shared_cpus),
@@ -316,6 +336,7 @@ impl Running {
             addresses,
             monitor,
             metrics,
+            registry: None,
             summary: String::new(),
             directories: DirectoryWatch::hold(&config.log_dirs, health)?,
         })
@@ -359,6 +380,13 @@ impl Running {
         let page = |it: &admin::Server| format!(", metrics on {scheme}://{}/metrics", it.address());
         self.summary.extend(self.metrics.iter().map(page));
         self.summary.push_str(&membership(&plan.image));
+        Ok(())
+    }
+
+    fn serve_registry(&mut self, prepared: registry::Prepared) -> Result<()> {
+        let (plan, _) = self.broker.as_ref().expect("only a broker has the registry");
+        let server = self.registry.insert(registry::start(prepared, plan)?);
+        self.monitor.watch_registry(server.browser());
         Ok(())
     }
 

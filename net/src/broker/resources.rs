@@ -16,7 +16,7 @@ use millrace_engine::{
     limits::{MEMORY_PER_SHARD_MIN_BYTES, SHARDS_MAX},
 };
 
-use crate::handler::Nodes;
+use crate::{handler::Nodes, registry::Budgets};
 
 /// The runtime options of a broker, and the cgroup limits that they were derived from.
 #[derive(Clone, Debug)]
@@ -25,6 +25,8 @@ pub struct Resources {
     limits: CgroupLimits,
     /// Set if shards may run on isolated CPUs.
     isolation: Option<CpuClaim>,
+    /// What the schema registry and its worker process may take.
+    registry_bytes: u64,
 }
 
 impl Resources {
@@ -84,7 +86,7 @@ impl Resources {
                 _ => IoBackend::Auto,
             },
         };
-        Self { options, limits, isolation: None }
+        Self { options, limits, isolation: None, registry_bytes: registry_bytes(config, limits) }
     }
 
     /// The options to pass to [`start`](super::start).
@@ -137,10 +139,12 @@ impl Resources {
         let (limit_bytes, options) = (self.limits.memory_bytes?, &self.options);
         let buffer_bytes = options.reduced_buffer_bytes.unwrap_or(options.buffer_budget_bytes);
         let shard_bytes = MEMORY_PER_SHARD_MIN_BYTES.max(2 * buffer_bytes as u64);
-        let needed_bytes = shard_bytes * options.shards as u64;
+        let needed_bytes = shard_bytes * options.shards as u64 + self.registry_bytes;
+        let users =
+            if self.registry_bytes > 0 { "shards and the schema registry" } else { "shards" };
         (limit_bytes < needed_bytes).then(|| {
             format!(
-                "the cgroup memory limit of {} MiB is below the {} MiB that the shards can use \
+                "the cgroup memory limit of {} MiB is below the {} MiB that the {users} can use \
                  under load, so the kernel may kill the broker; raise the limit, or lower \
                  millrace.shards or millrace.buffer.bytes",
                 limit_bytes >> 20,
@@ -158,7 +162,12 @@ pub(super) fn cache_budget(
     let buffer_bytes = options.reduced_buffer_bytes.unwrap_or(options.buffer_budget_bytes);
     let shard_bytes = MEMORY_PER_SHARD_MIN_BYTES.max(buffer_bytes as u64);
     let (max_bytes, reserved_bytes) = (config.cache_bytes(), shard_bytes * options.shards as u64);
+    let reserved_bytes = reserved_bytes + registry_bytes(config, CgroupLimits::of_this_process());
     (max_bytes > 0).then(|| CacheBudget::of_free_memory(max_bytes, reserved_bytes))
+}
+
+fn registry_bytes(config: &BrokerConfig, limits: CgroupLimits) -> u64 {
+    super::registry::budgets(config, limits).map_or(0, Budgets::total_bytes)
 }
 
 fn check_allowed(chosen: &CpuList, allowed: &[usize]) -> Result<()> {

@@ -75,6 +75,10 @@ pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
     if shard.id().0 == 0 {
         race(Box::pin(shard.forget_lost_share_offsets()), shard.stopped()).await;
         start_accepting(&broker, &plan);
+        if let Some(queue) = plan.schemas.clone() {
+            let broker = broker.clone();
+            env.spawn(async move { queue.serve(broker).await });
+        }
     }
     serve(&broker, &connections, AddressLimit::new(plan.address_counts.clone())).await;
     if let Some(tiering) = tiering {

@@ -152,7 +152,12 @@ fn bind_one(host: &str, port: u16, backlog: i32) -> Result<Listener> {
 /// # Errors
 /// One line: why it cannot be, and the setting.
 pub(super) fn bind_metrics(config: &BrokerConfig) -> Result<Option<TcpListener>> {
-    let Some((host, port)) = &config.metrics_listener else { return Ok(None) };
+    let bind = |address| bind_http(address, "millrace.metrics.listener");
+    config.metrics_listener.as_ref().map(bind).transpose()
+}
+
+/// Binds the HTTP listener that `setting` names.
+pub(super) fn bind_http((host, port): &(String, u16), setting: &str) -> Result<TcpListener> {
     let bind = || {
         if host.is_empty() {
             return TcpListener::bind((probe::every_address(), *port));
@@ -160,9 +165,8 @@ pub(super) fn bind_metrics(config: &BrokerConfig) -> Result<Option<TcpListener>>
         let address = first_choice((host.as_str(), *port).to_socket_addrs()?);
         TcpListener::bind(address.as_slice())
     };
-    bind().map(Some).map_err(|why| {
-        let text =
-            format!("cannot listen on {host}:{port}: {why}; change `millrace.metrics.listener`");
+    bind().map_err(|why| {
+        let text = format!("cannot listen on {host}:{port}: {why}; change `{setting}`");
         Error::new(Kind::Invalid, text)
     })
 }

@@ -27,6 +27,7 @@ pub mod other_clients;
 pub mod partitioner;
 pub mod producer;
 pub mod protocol;
+pub mod registry;
 pub mod security;
 pub mod shaped;
 pub mod share;

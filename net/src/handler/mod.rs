@@ -47,6 +47,7 @@ pub(crate) use self::{
         login_turns::LoginTurns,
         moved_peer::MovedPeer,
         response_budgets::{ReadSpeed, ResponseBudgets},
+        schema_topic::{TopicFailure, TopicQueue, TopicRequest},
         semaphore::Permit,
     },
     table::overlaps,

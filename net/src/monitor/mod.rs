@@ -5,7 +5,6 @@
 //! | `metadata` | the newest image, and what changed between images |
 //! | `collector` | the shards' reports, added up |
 //! | `lag` | consumer lag, measured through the native client on a thread of its own |
-//! | `login` | the user of a request, if the page needs one |
 //! | `own_client` | how the lag thread and the console connect to the cluster |
 //! | `process` | CPU time, memory and descriptors from `/proc` |
 //! | `view` | all of these at one moment |
@@ -17,7 +16,6 @@
 mod collector;
 mod console;
 mod lag;
-mod login;
 mod metadata;
 mod own_client;
 mod page;
@@ -36,7 +34,10 @@ use std::{
 };
 
 use millrace_engine::{
-    cluster::SharedStatus, config::BrokerConfig, io::health::DiskHealth, meta::Image,
+    cluster::SharedStatus,
+    config::{BrokerConfig, METRICS_LISTENER},
+    io::health::DiskHealth,
+    meta::Image,
     shard::OfflinePartitions,
 };
 
@@ -51,7 +52,11 @@ use self::{
 use crate::{
     admin::{Reply, Request, Response, Site, Status},
     recorder::ShardFeed,
-    security::NodeSecurity,
+    registry::Browser,
+    security::{
+        NodeSecurity,
+        http_login::{HttpLogins, LoginRefusal},
+    },
 };
 
 /// The pages of one node. The composition root attaches each source when it exists.
@@ -67,7 +72,7 @@ pub(crate) struct Monitor {
     offline: OnceLock<OfflinePartitions>,
     lag: OnceLock<LagWatch>,
     collector: Mutex<Collector>,
-    logins: Mutex<login::Logins>,
+    logins: Mutex<HttpLogins>,
     has_started: AtomicBool,
     is_stopping: AtomicBool,
 }
@@ -91,7 +96,7 @@ impl Monitor {
             quorum: OnceLock::new(),
             offline: OnceLock::new(),
             lag: OnceLock::new(),
-            logins: Mutex::default(),
+            logins: Mutex::new(HttpLogins::new(METRICS_LISTENER)),
             has_started: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
         }
@@ -138,6 +143,11 @@ impl Monitor {
         Ok(())
     }
 
+    /// The node serves the schema registry.
+    pub(crate) fn watch_registry(&self, registry: Browser) {
+        self.console.set_registry(registry);
+    }
+
     /// Startup is complete.
     pub(crate) fn set_ready(&self) {
         self.has_started.store(true, Ordering::Release);
@@ -155,6 +165,16 @@ impl Monitor {
             Some(_) => !matches!(path, "/livez" | "/readyz"),
             None => self.console.is_private(path) && self.security.authenticates_clients(),
         }
+    }
+
+    /// Returns the user. The error is the response for a client that has not logged in.
+    fn log_in(&self, image: Option<&Image>, request: &Request<'_>) -> Result<String, Response> {
+        let starting = || Response::line(Status::SERVICE_UNAVAILABLE, "The node is starting.");
+        let node = (&*self.security, image.ok_or_else(starting)?);
+        let checked = lock(&self.logins).check(node, request.address(), request.credentials());
+        checked.map_err(|LoginRefusal(status, line)| {
+            Response::line(Status::from_u16(status).unwrap_or(Status::UNAUTHORIZED), line)
+        })
     }
 
     /// Why the process should be restarted, if it should.
@@ -212,7 +232,7 @@ impl Site for Monitor {
     fn respond(&self, request: &Request<'_>) -> Reply {
         let (shared_image, mut collector) = (self.metadata.image(), lock(&self.collector));
         let image = shared_image.as_deref();
-        let log_in = || lock(&self.logins).check(&self.security, image, request);
+        let log_in = || self.log_in(image, request);
         let user = match self.needs_login(request.path()).then(log_in).transpose() {
             Ok(user) => user,
             Err(refusal) => return refusal.into(),

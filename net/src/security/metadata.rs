@@ -34,7 +34,7 @@ impl LatestImage {
     }
 
     /// `None` until the node has caught up.
-    pub(super) fn get(&self) -> Option<Arc<Image>> {
+    pub(crate) fn get(&self) -> Option<Arc<Image>> {
         let Some(Known::Current(image)) = &*lock(&self.0) else { return None };
         Some(image.clone())
     }

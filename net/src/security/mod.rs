@@ -17,6 +17,7 @@ pub(crate) mod audit;
 mod certificate;
 mod client;
 mod endpoint;
+pub(crate) mod http_login;
 pub mod jaas;
 mod key_set;
 pub mod keystore;

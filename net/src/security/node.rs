@@ -10,7 +10,7 @@ use std::{
 };
 
 use millrace_engine::{
-    config::{BrokerConfig, METRICS_LISTENER, MemberConfig, SecurityProtocol},
+    config::{BrokerConfig, METRICS_LISTENER, MemberConfig, REGISTRY_LISTENER, SecurityProtocol},
     notice,
 };
 
@@ -32,6 +32,7 @@ pub(crate) struct NodeSecurity {
     /// In the order of `listeners`.
     listeners: Vec<Arc<ListenerSecurity>>,
     metrics: ListenerSecurity,
+    registry: ListenerSecurity,
     reloader: Reloader,
     /// It is read for the first listener with SASL.
     jaas: OnceLock<JaasFile>,
@@ -56,6 +57,9 @@ impl NodeSecurity {
             true => this.load_listener(METRICS_LISTENER, SecurityProtocol::Ssl)?,
             false => this.load_listener(METRICS_LISTENER, SecurityProtocol::Plaintext)?,
         };
+        if config.registry_has_tls() && config.registry_listener().is_some() {
+            this.registry = this.load_listener(REGISTRY_LISTENER, SecurityProtocol::Ssl)?;
+        }
         config.files_with_secrets().for_each(|path| warn_if_readable(path));
         Ok(this)
     }
@@ -168,6 +172,19 @@ impl NodeSecurity {
         metrics.into_iter().for_each(|it| warn_if_public(METRICS_LISTENER, it, weakness));
     }
 
+    /// Logs a warning if other hosts can reach a schema registry without a login or without TLS.
+    pub(crate) fn warn_about_registry(&self, address: SocketAddr) {
+        let weakness = match self.authenticates_clients() {
+            true => self.registry.tls().is_none().then_some(UNENCRYPTED),
+            false => Some(UNAUTHENTICATED),
+        };
+        warn_if_public(REGISTRY_LISTENER, address, weakness);
+    }
+
+    pub(crate) fn registry_tls(&self) -> Option<Arc<tls::Context>> {
+        self.registry.tls().cloned()
+    }
+
     pub(crate) fn listeners(&self) -> &[Arc<ListenerSecurity>] {
         &self.listeners
     }
@@ -181,9 +198,10 @@ impl NodeSecurity {
         self.reloader.expiries()
     }
 
-    /// Whether some client listener takes the certificates that the metrics listener takes.
-    pub(crate) fn takes_metrics_certificates(&self) -> bool {
-        self.listeners.iter().any(|it| it.takes_certificates_of(&self.metrics))
+    /// Whether some client listener takes the certificates that this HTTP listener takes.
+    pub(super) fn takes_certificates_of(&self, listener: &str) -> bool {
+        let http = if listener == REGISTRY_LISTENER { &self.registry } else { &self.metrics };
+        self.listeners.iter().any(|it| it.takes_certificates_of(http))
     }
 
     /// Whether some client listener has this mechanism.

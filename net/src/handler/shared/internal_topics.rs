@@ -3,7 +3,7 @@
 use millrace_engine::{
     config::BrokerConfig,
     group::OFFSETS_TOPIC,
-    meta::{MetaCommand, NewTopic},
+    meta::{MetaCommand, NewTopic, SCHEMAS_TOPIC, SCHEMAS_TOPIC_SETTINGS},
     txn::TRANSACTION_STATE_TOPIC,
     types::lean::LeanCollect,
 };
@@ -58,6 +58,9 @@ pub(in crate::handler) fn new_topic(config: &BrokerConfig, brokers: usize, name:
             transactions.topic_replication_factor,
             transactions.topic_segment_bytes,
         ),
+        SCHEMAS_TOPIC if config.registry_listener().is_some() => {
+            (1, config.cluster.offsets_replication_factor, Default::default())
+        }
         _ => return topic,
     };
     topic.partitions = partitions;
@@ -77,6 +80,9 @@ pub(in crate::handler) fn new_topic(config: &BrokerConfig, brokers: usize, name:
             ("min.insync.replicas", &*min_isr),
             ("unclean.leader.election.enable", "false"),
         ]);
+    }
+    if name == SCHEMAS_TOPIC {
+        configs = SCHEMAS_TOPIC_SETTINGS.into();
     }
     let owned = |(name, value): (&str, &str)| (name.to_owned(), Some(value.to_owned()));
     topic.configs = configs.into_iter().map(owned).collect_map();

@@ -26,6 +26,7 @@ pub(super) mod quota_charge;
 pub(super) mod request_order;
 pub(super) mod response_budgets;
 mod retried_batches;
+pub(super) mod schema_topic;
 pub(super) mod semaphore;
 pub(super) mod telemetry;
 mod unrouted_batches;

@@ -1,8 +1,9 @@
 //! Under which host names the console is served.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use super::refusal::{Refusal, Result};
+use crate::admin::is_local_name;
 
 /// Who may open the console.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,14 +39,6 @@ impl Access {
             Self::Local | Self::Anyone => Ok(()),
         }
     }
-}
-
-/// Whether a `Host` header is one that no DNS server controls.
-pub(super) fn is_local_name(host: &str) -> bool {
-    let with_port = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
-    let name = with_port.map_or(host, |(name, _)| name);
-    name.eq_ignore_ascii_case("localhost")
-        || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ const FILES: &[(&str, &str)] = files![
     "reader.js",
     "record-table.js",
     "records.js",
+    "schemas.js",
     "shards.js",
     "units.js",
 ];

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `files`, `web/` | the page |
 //! | `access`, `viewer`, `refusal` | who may see what, and what the others are told |
-//! | `overview`, `shards`, `tables`, `metadata` | answers from this node's own state |
+//! | `overview`, `shards`, `tables`, `metadata`, `schemas` | answers from this node's own state |
 //! | `workers` | the threads that ask the cluster |
 //! | `records`, `group`, `transactions`, `traffic` | answers that need those threads |
 //!
@@ -17,6 +17,7 @@ mod metadata;
 mod overview;
 mod records;
 mod refusal;
+mod schemas;
 mod shards;
 mod tables;
 mod traffic;
@@ -31,19 +32,22 @@ use serde_json::Value;
 
 pub(super) use self::viewer::Viewer;
 use self::{
-    access::{Access, is_local_name},
+    access::Access,
     refusal::{Refusal, Result},
     traffic::TrafficWatch,
     workers::Workers,
 };
 use super::{own_client::OwnClient, view::View};
 use crate::{
-    admin::{Reply, Request, Response},
+    admin::{Reply, Request, Response, is_local_name},
     client::admin::Admin,
+    registry::Browser,
 };
 
 const ACLS: &str = "/console/acls";
 const GROUP: &str = "/console/group";
+const SCHEMA: &str = "/console/schema";
+const SCHEMAS: &str = "/console/schemas";
 const SETTINGS: &str = "/console/settings";
 const SHARDS: &str = "/console/shards";
 const SUBSCRIPTIONS: &str = "/console/subscriptions";
@@ -62,6 +66,7 @@ pub(super) struct Console {
     /// It is set once the node serves clients. The error says why it cannot be a client itself.
     workers: OnceLock<std::result::Result<Workers, String>>,
     traffic: TrafficWatch,
+    registry: OnceLock<Browser>,
 }
 
 impl Console {
@@ -75,6 +80,7 @@ impl Console {
             is_broker: config.cluster.is_broker,
             workers: OnceLock::new(),
             traffic: TrafficWatch::default(),
+            registry: OnceLock::new(),
         }
     }
 
@@ -85,7 +91,9 @@ impl Console {
     /// Whether `path` reveals more than names, states and figures.
     pub(super) fn is_private(&self, path: &str) -> bool {
         match path {
-            ACLS | GROUP | SETTINGS | SHARDS | SUBSCRIPTIONS | TRANSACTIONS => self.is_on(),
+            ACLS | GROUP | SCHEMA | SCHEMAS | SETTINGS | SHARDS | SUBSCRIPTIONS | TRANSACTIONS => {
+                self.is_on()
+            }
             OFFSETS | RECORDS | DOWNLOAD => self.is_on() && self.shows_records,
             _ => false,
         }
@@ -115,6 +123,10 @@ impl Console {
     /// The node serves clients, and can be one.
     pub(super) fn connect(&self, client: OwnClient) {
         self.workers.get_or_init(|| Ok(Workers::new(client)));
+    }
+
+    pub(super) fn set_registry(&self, registry: Browser) {
+        self.registry.get_or_init(|| registry);
     }
 
     /// The node serves clients, but cannot log in as one.
@@ -179,6 +191,11 @@ impl Console {
             SHARDS => admitted()?.require_cluster().map(|_| shards::of(view)),
             SUBSCRIPTIONS => metadata::subscriptions(&admitted()?, page),
             ACLS => metadata::acls(&admitted()?, &name, page),
+            SCHEMAS => schemas::subjects(self.registry.get(), &admitted()?, &name, page),
+            SCHEMA => {
+                let version = request.parameter("version");
+                schemas::version(self.registry.get(), &admitted()?, &name, &version)
+            }
             "/console/reassignments" => {
                 let (viewer, sample) = (admitted()?, self.traffic.latest());
                 Ok(metadata::reassignments(
@@ -234,7 +251,8 @@ impl Console {
                 self.respond_later(move |admin| scan.download(admin).map(Response::attachment))
             }
             _ => {
-                let scan = records::Scan::new(source, request)?;
+                let decoder = self.registry.get().map(|it| it.decoder(viewer.caller()));
+                let scan = records::Scan::new(source, request, decoder)?;
                 self.later(move |admin| scan.run(admin))
             }
         }

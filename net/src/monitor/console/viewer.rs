@@ -11,7 +11,7 @@ use millrace_engine::{
 };
 
 use super::refusal::{Refusal, Result};
-use crate::security::audit;
+use crate::{registry::Caller, security::audit};
 
 /// Kafka's name for a client that has not logged in.
 const ANONYMOUS: &str = "ANONYMOUS";
@@ -35,6 +35,11 @@ impl Viewer {
     /// The metadata at the time of the request.
     pub(super) fn image(&self) -> &Arc<Image> {
         &self.image
+    }
+
+    /// The same user, for the schema registry.
+    pub(super) fn caller(&self) -> Caller {
+        Caller::new(Some(self.image.clone()), self.user.as_deref(), self.address)
     }
 
     pub(super) fn has_logged_in(&self) -> bool {

@@ -1,7 +1,9 @@
-//! Which records a search finds. It compares bytes, so a record need not be valid UTF-8.
+//! Which records a search finds. It compares bytes, so a record need not be valid UTF-8. A record
+//! with a schema is also found by its JSON.
 
 use regex::bytes::Regex;
 
+use super::decoded::Decoded;
 use crate::{
     admin::Request,
     client::consumer::RecordView,
@@ -34,15 +36,20 @@ impl Filter {
         }
     }
 
-    pub(super) fn matches(&self, record: &RecordView<'_>) -> bool {
+    pub(super) fn matches(&self, record: &RecordView<'_>, decoded: &Decoded) -> bool {
         match self {
             Self::All => true,
-            Self::Key(key) => record.key == Some(key.as_bytes()),
+            Self::Key(key) => {
+                let is_same = |json: &str| json == key || json.trim_matches('"') == key;
+                record.key == Some(key.as_bytes()) || decoded.key_json().is_some_and(is_same)
+            }
             Self::Text(text) => {
                 let has = |bytes: Option<&[u8]>| bytes.is_some_and(|it| text.is_match(it));
                 let mut headers = record.headers;
                 has(record.key)
                     || has(record.value)
+                    || has(decoded.key_json().map(str::as_bytes))
+                    || has(decoded.value_json().map(str::as_bytes))
                     || headers.any(|(key, value)| has(Some(key)) || has(value))
             }
         }

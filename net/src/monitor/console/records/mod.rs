@@ -4,6 +4,7 @@
 //! partition. Each [`Scan`] reads a bounded part of such ranges and tells how far it got. So the
 //! page knows the progress of a search, and cancels it by sending no further request.
 
+mod decoded;
 mod filter;
 mod lookup;
 mod scan;

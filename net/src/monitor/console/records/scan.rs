@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use super::{Source, filter::Filter, optional, shown};
+use super::{Source, decoded::Decoded, filter::Filter, optional, shown};
 use crate::{
     admin::Request,
     client::{
@@ -22,6 +22,7 @@ use crate::{
         CONSOLE_RANGES, CONSOLE_RECORDS, CONSOLE_SCAN_TIME,
     },
     monitor::console::refusal::{Refusal, Result, explain},
+    registry::Decoder,
 };
 
 /// How long a scan waits for records that the leader has to download from the bucket.
@@ -56,6 +57,8 @@ pub(in crate::monitor::console) struct Scan {
     /// The most records to return of each range.
     each: usize,
     form: Form,
+    /// `None` on a node without the schema registry.
+    decoder: Option<Decoder>,
 }
 
 /// How a scan returns its records. All but a list have one record.
@@ -96,10 +99,10 @@ impl Findings {
         }
     }
 
-    fn add(&mut self, record: &RecordView<'_>, form: Form) {
+    fn add(&mut self, record: &RecordView<'_>, decoded: &Decoded, form: Form) {
         let max_bytes =
             if form == Form::Detail { CONSOLE_DETAIL_BYTES } else { CONSOLE_PREVIEW_BYTES };
-        self.records.push(shown::record(record, max_bytes));
+        self.records.push(shown::record(record, decoded, max_bytes));
         match form {
             Form::Key => self.whole = record.key.map(Vec::from),
             Form::Value => self.whole = record.value.map(Vec::from),
@@ -116,7 +119,11 @@ impl Findings {
 
 impl Scan {
     /// From the parameters `ranges`, `each` and `detail`, and those of a [`Filter`].
-    pub(in crate::monitor::console) fn new(source: Source, request: &Request<'_>) -> Result<Self> {
+    pub(in crate::monitor::console) fn new(
+        source: Source,
+        request: &Request<'_>,
+        decoder: Option<Decoder>,
+    ) -> Result<Self> {
         let ranges: Option<Vec<_>> =
             request.parameter("ranges").split(',').map(Range::parse).collect();
         let ranges = ranges.filter(|it| it.len() <= CONSOLE_RANGES).ok_or_else(|| {
@@ -133,6 +140,7 @@ impl Scan {
             } else {
                 Form::List
             },
+            decoder,
         })
     }
 
@@ -157,7 +165,7 @@ impl Scan {
             .filter(|it| (0..i64::MAX).contains(it))
             .ok_or_else(invalid)?;
         let ranges = vec![Range { partition, from, to: from + 1, first_time_ms: None }];
-        Ok(Self { source, ranges, filter: Filter::All, each: 1, form })
+        Ok(Self { source, ranges, filter: Filter::All, each: 1, form, decoder: None })
     }
 
     /// The bytes that [`Scan::of_one_record`] has asked for.
@@ -194,14 +202,15 @@ impl Scan {
 
     /// Reads at least one batch, however late it is, so that a slow node still makes progress.
     fn read(
-        &self,
+        &mut self,
         admin: &mut Admin,
         range: &mut Range,
         found: &mut Findings,
     ) -> std::result::Result<(), ClientError> {
         let is_search = !matches!(self.filter, Filter::All);
         let max_bytes = if is_search { CONSOLE_FETCH_BYTES } else { CONSOLE_FETCH_BYTES / 8 };
-        let partition = (&self.source.topic, range.partition);
+        let topic = self.source.topic.clone();
+        let partition = (&topic, range.partition);
         let wait_until = Instant::now() + DOWNLOAD_WAIT;
         while range.from < range.to {
             let before = range.from;
@@ -235,7 +244,7 @@ impl Scan {
         Ok(())
     }
 
-    fn read_batches(&self, mut batches: Fetched, range: &mut Range, found: &mut Findings) {
+    fn read_batches(&mut self, mut batches: Fetched, range: &mut Range, found: &mut Findings) {
         while let Some(header) = batches.peek() {
             // The first match that there is no room for is where the next request goes on.
             let mut next = header.next_offset().0.clamp(range.from, range.to);
@@ -243,12 +252,8 @@ impl Scan {
                 && batches
                     .next_batch(range.from, &mut |record| {
                         range.first_time_ms.get_or_insert(record.timestamp_ms);
-                        if record.offset >= next || !self.filter.matches(record) {
-                            return;
-                        }
-                        match found.records.len() < found.wanted {
-                            true => found.add(record, self.form),
-                            false => next = record.offset,
+                        if record.offset < next {
+                            next = self.visit(record, found).unwrap_or(next);
                         }
                     })
                     .is_ok();
@@ -263,5 +268,19 @@ impl Scan {
                 return;
             }
         }
+    }
+
+    /// Adds `record` if it matches. Returns the offset at which the next request must go on, if
+    /// this one can take no more records of the batch.
+    fn visit(&mut self, record: &RecordView<'_>, found: &mut Findings) -> Option<i64> {
+        let decoded = Decoded::new(self.decoder.as_mut(), record);
+        if self.filter.matches(record, &decoded) {
+            if found.records.len() >= found.wanted {
+                return Some(record.offset);
+            }
+            found.add(record, &decoded, self.form);
+        }
+        let is_late = decoded.was_slow() && Instant::now() >= found.deadline;
+        (is_late && !matches!(self.filter, Filter::All)).then_some(record.offset + 1)
     }
 }

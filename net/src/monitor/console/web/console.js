@@ -9,11 +9,12 @@ import { drawGroups, drawPartitions, drawTopics } from "./lists.js";
 import { drawOverview } from "./overview.js";
 import { pageOf, turnTo } from "./parts.js";
 import { closeRecords, openRecords } from "./records.js";
+import { drawSchema, drawSubjects } from "./schemas.js";
 import { drawShards } from "./shards.js";
 
 const POLL_MS = 1000;
 const TOPIC_VIEWS = { partitions: "Partitions", records: "Records", settings: "Settings" };
-const CLUSTER_VIEWS = ["shards", "transactions", "reassignments", "acls", "subscriptions"];
+const CLUSTER_VIEWS = ["shards", "transactions", "schemas", "reassignments", "acls", "subscriptions"];
 
 /** @type {(id: string, name?: string) => Promise<any>} */
 const loadPage = (id, name = "") => load(id, { name, page: pageOf(id) });
@@ -42,20 +43,24 @@ const VIEWS = {
   ],
   shards: [async (chosen) => ({ ...(await load("shards")), chosen }), drawShards],
   transactions: [() => loadPage("transactions"), drawTransactions],
+  schemas: [() => loadFiltered("schemas"), drawSubjects],
+  schema: [(name) => load("schema", { name, version: route().version }), drawSchema],
   reassignments: [() => loadPage("reassignments"), drawReassignments],
   acls: [() => loadFiltered("acls"), drawAcls],
   subscriptions: [() => loadPage("subscriptions"), drawSubscriptions],
 };
 
 /**
- * The view that the URL's fragment names, and its topic, group or shard.
- * @returns {{view: string, name: string}}
+ * The view that the URL's fragment names, and its topic, group, subject or shard.
+ * @returns {{view: string, name: string, version?: string}}
  */
 function route() {
   const parameters = new URLSearchParams(location.hash.slice(1));
   const [view, topic, group] = ["view", "topic", "group"].map((key) => parameters.get(key));
   if (topic) return { view: Object.hasOwn(TOPIC_VIEWS, view) ? view : "partitions", name: topic };
   if (group !== null) return { view: "group", name: group };
+  const [subject, version] = ["subject", "version"].map((key) => parameters.get(key) ?? "");
+  if (subject) return { view: "schema", name: subject, version };
   return { view: CLUSTER_VIEWS.includes(view) ? view : "overview", name: parameters.get("shard") ?? "" };
 }
 
@@ -111,8 +116,9 @@ const refreshView = poller(
 /** @type {(view: string, name: string) => void} */
 function drawSubject(view, name) {
   const isTopic = Object.hasOwn(TOPIC_VIEWS, view);
-  byId("subject").hidden = !isTopic && view !== "group";
-  show("subject-name", span("", isTopic ? "Topic " : "Group "), name);
+  const kind = isTopic ? "Topic " : { group: "Group ", schema: "Subject " }[view];
+  byId("subject").hidden = !kind;
+  show("subject-name", span("", kind ?? ""), name);
   const tab = ([id, label]) => {
     const href = `#topic=${encodeURIComponent(name)}&view=${id}`;
     return html("a", { href, ...(id === view && { "aria-current": "page" }) }, label);
@@ -130,7 +136,7 @@ function navigate() {
     show(id);
     show(`${id}-pages`);
   }
-  ["settings", "group-claim"].forEach((id) => show(id));
+  ["settings", "group-claim", "schema"].forEach((id) => show(id));
   note("group-stall", null);
   document.body.classList.remove("refused");
   note("refusal", null);
@@ -141,7 +147,7 @@ function navigate() {
   refreshView();
 }
 
-for (const id of ["groups", "topics", "acls"]) {
+for (const id of ["groups", "topics", "acls", "schemas"]) {
   byId(`${id}-filter`).addEventListener("input", () => {
     turnTo(id, 0);
     refreshView();

@@ -1,8 +1,9 @@
 // Turns the bytes of a key, a value or a header into text, JSON or hex. The result is a string.
 
 /**
- * The full size, and the first bytes.
- * @typedef {{size: number, base64: string}} Field
+ * The full size, and the first bytes. A field with a schema also has its JSON, or a problem.
+ * @typedef {{size: number, base64: string, decoded?: Field, schemaId?: number, problem?: string}}
+ *   Field
  * @typedef {"auto" | "text" | "json" | "hex"} Format
  */
 
@@ -83,6 +84,10 @@ function hex(bytes, isBlock) {
  * @type {(field: Field, format: Format, isBlock: boolean) => {text: string, kind: string}}
  */
 export function render(field, format, isBlock) {
+  if (field.decoded && (format === "auto" || format === "json")) {
+    const kind = `decoded with schema ${field.schemaId}`;
+    return { text: render(field.decoded, "json", isBlock).text, kind };
+  }
   const bytes = bytesOf(field);
   const isCut = bytes.length < field.size;
   const text = format === "hex" ? null : decode(bytes, isCut, format === "auto");
@@ -95,3 +100,7 @@ export function render(field, format, isBlock) {
   }
   return { text: escaped(isBlock ? indented(text) : text, isBlock) + end, kind: "JSON" };
 }
+
+/** @type {(text: string, isJsonText: boolean) => string} The text of a schema, as a block. */
+export const renderSchema = (text, isJsonText) =>
+  escaped(isJsonText ? indented(text) : text.replaceAll("\r\n", "\n"), true);

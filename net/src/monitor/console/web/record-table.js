@@ -28,9 +28,10 @@ function block(title, field, format) {
   if (field === null || field.size === 0) return html("h4", {}, `${title} `, inline(field, format));
   const { text, kind } = render(field, format, true);
   const shown = bytesOf(field).length;
-  const first = shown < field.size ? `the first ${count(shown)} of ` : "";
+  const first = shown < field.size && !kind.startsWith("decoded") ? `the first ${count(shown)} of ` : "";
   return [
     html("h4", {}, `${title} `, span("soft", `${kind}, ${first}${plural(field.size, "byte")}`)),
+    field.problem ? html("p", { class: "warning" }, `Not decoded. ${field.problem}`) : null,
     html("pre", { class: title.toLowerCase() }, text),
   ];
 }

@@ -47,6 +47,7 @@ function status({ hasBegun, isSearch, isLive, hasMore, rows, found, read, total,
     state.held > 0 && `Open transactions hold back ${plural(state.held, "offset")}.`,
     state.hasUncommitted && "Records of aborted and open transactions look like committed ones.",
     isSearch && "A search matches the stored bytes, not the formatted JSON or hex.",
+    isSearch && rows.some((it) => it.value?.decoded) && "It also matches decoded records.",
   ].filter(Boolean).join(" ");
 }
 

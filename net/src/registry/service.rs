@@ -1,0 +1,206 @@
+//! Takes a request to its response: catch up, decide, ask the worker, append, and decide again.
+
+use std::{
+    collections::HashMap,
+    hash::{BuildHasher, RandomState},
+    sync::{Arc, Mutex, Weak},
+};
+
+use millrace_engine::shard::schema_log::Position;
+use tokio::time;
+
+use super::{
+    api::{self, Call, Decision},
+    caller::Caller,
+    error::{Error, Result},
+    jobs::{Evidence, Job, Stop, Task},
+    lock,
+    request::Request,
+    schema::Digest,
+    topic::Topic,
+    worker::Worker,
+};
+use crate::{
+    handler::TopicFailure,
+    limits::{REGISTRY_POLL, REGISTRY_RETRY, REGISTRY_TIMEOUT, REGISTRY_WRITERS},
+};
+
+pub(super) struct Service {
+    topic: Topic,
+    worker: Worker,
+    /// One change at a time, because a second one from this node could only conflict.
+    turn: tokio::sync::Mutex<()>,
+    /// The changes that wait for it. Equal requests count once: the first does the work of all.
+    writers: Mutex<HashMap<Digest, Weak<()>>>,
+}
+
+impl Service {
+    pub(super) fn new(topic: Topic, worker: Worker) -> Self {
+        Self { topic, worker, turn: Default::default(), writers: Mutex::default() }
+    }
+
+    pub(super) fn topic(&self) -> &Topic {
+        &self.topic
+    }
+
+    pub(super) fn worker(&self) -> &Worker {
+        &self.worker
+    }
+
+    /// Follows the topic, so that its IDs are known before its leader fails.
+    pub(super) async fn maintain(self: Arc<Self>) {
+        loop {
+            self.topic.poll().await;
+            self.worker.end_if_idle();
+            time::sleep(REGISTRY_POLL).await;
+        }
+    }
+
+    /// The body of the response.
+    pub(super) async fn respond(&self, caller: &Caller, request: &Request) -> Result<String> {
+        let evidence = Evidence::default();
+        let obstacle = "The registry is busy.".to_owned();
+        let mut attempt = Attempt { service: self, caller, request, evidence, obstacle };
+        let result = time::timeout(REGISTRY_TIMEOUT, attempt.run()).await.unwrap_or_else(|_| {
+            let (obstacle, seconds) = (attempt.obstacle, REGISTRY_TIMEOUT.as_secs());
+            let message = format!("The request has timed out after {seconds} s. {obstacle}");
+            Err(Error::unavailable(message))
+        });
+        result.inspect_err(|error| caller.audit(error))
+    }
+
+    /// A place among the waiting changes, which is held until it is dropped.
+    fn enlist(&self, request: &Request) -> Result<Arc<()>> {
+        let mut writers = lock(&self.writers);
+        writers.retain(|_, place| place.strong_count() > 0);
+        if let Some(place) = writers.get(&request.key).and_then(Weak::upgrade) {
+            return Ok(place);
+        }
+        if writers.len() >= REGISTRY_WRITERS {
+            let message = format!("{REGISTRY_WRITERS} changes are waiting already. Try again.");
+            return Err(Error::unavailable(message));
+        }
+        let place = Arc::new(());
+        writers.insert(request.key, Arc::downgrade(&place));
+        Ok(place)
+    }
+}
+
+/// How much of the topic a request has seen.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Seen {
+    /// What the node had read anyway.
+    Memory,
+    /// What the leader that it knows had committed.
+    Leader,
+    /// All that was acknowledged.
+    All,
+}
+
+/// One request on its way.
+struct Attempt<'a> {
+    service: &'a Service,
+    caller: &'a Caller,
+    request: &'a Request,
+    evidence: Evidence,
+    /// Why it has last had to try again.
+    obstacle: String,
+}
+
+impl Attempt<'_> {
+    async fn run(&mut self) -> Result<String> {
+        let mut seen = Seen::Memory;
+        if api::needs_latest(self.request) {
+            seen = self.see_more(seen).await?;
+        }
+        loop {
+            let decision = match self.decide().0 {
+                Ok(answer) if !answer.records.is_empty() => self.write().await,
+                decision => decision,
+            };
+            match decision {
+                Ok(answer) => return Ok(answer.body),
+                Err(Stop::Needs(jobs)) => self.ask_worker(jobs).await?,
+                Err(Stop::Refused(error)) if error.may_be_stale() && seen != Seen::All => {
+                    seen = self.see_more(seen).await?;
+                }
+                Err(Stop::Refused(error)) => return Err(error),
+            }
+        }
+    }
+
+    fn decide(&self) -> (Decision, Position) {
+        let Self { service, caller, request, evidence, .. } = self;
+        service.topic.view(|view| {
+            let (store, gap, bytes_max) = (view.store, view.gap(), view.bytes_max);
+            (Call { store, gap, bytes_max, caller, request, evidence }.decide(), view.position)
+        })
+    }
+
+    async fn see_more(&mut self, seen: Seen) -> Result<Seen> {
+        let topic = &self.service.topic;
+        loop {
+            let result = match seen {
+                Seen::Memory => topic.catch_up().await.map(|()| Seen::Leader),
+                Seen::Leader | Seen::All => topic.confirm().await.map(|()| Seen::All),
+            };
+            match result {
+                Err(TopicFailure::Transient(why)) => self.obstacle = why,
+                result => return Ok(result?),
+            }
+            time::sleep(REGISTRY_RETRY).await;
+        }
+    }
+
+    async fn ask_worker(&mut self, jobs: Vec<Job>) -> Result<()> {
+        for job in jobs {
+            let is_done =
+                job.task == Task::Recognize && job.documents[0].schema.identity().is_some();
+            if !is_done {
+                self.evidence.add(&job, self.service.worker.run(&job).await?);
+            }
+        }
+        Ok(())
+    }
+
+    /// Decides and appends until the records of a decision are committed, or it has none.
+    async fn write(&mut self) -> Decision {
+        let service = self.service;
+        let _place = service.enlist(self.request)?;
+        let _turn = service.turn.lock().await;
+        let mut possibly_stored = None;
+        loop {
+            let (decision, position) = self.decide();
+            let answer = match (decision, possibly_stored.take()) {
+                // An earlier attempt has deleted it.
+                (Err(Stop::Refused(error)), Some(answer)) if error.status() == 404 => {
+                    return Ok(answer);
+                }
+                (decision, earlier) => {
+                    possibly_stored = earlier;
+                    decision?
+                }
+            };
+            if answer.records.is_empty() {
+                return Ok(answer);
+            }
+            match service.topic.append(position, &answer.records).await {
+                Ok(()) => {
+                    let _a_later_request_reads_it = service.topic.catch_up().await;
+                    return Ok(answer);
+                }
+                Err(TopicFailure::Conflict) => {
+                    "Other changes came first.".clone_into(&mut self.obstacle)
+                }
+                Err(TopicFailure::Transient(why)) => {
+                    self.obstacle = format!("{why} The change may still be stored.");
+                    possibly_stored = Some(answer);
+                }
+                Err(failure) => return Err(Error::from(failure).into()),
+            }
+            let percent = u32::try_from(RandomState::new().hash_one(()) % 100).unwrap_or(0);
+            time::sleep(REGISTRY_RETRY * percent / 100).await;
+            self.see_more(Seen::Memory).await?;
+        }
+    }
+}
