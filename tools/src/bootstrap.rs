@@ -13,8 +13,10 @@ use millrace_net::client::{
 
 use crate::{
     failure::{Failure, Outcome},
-    profiles::{ProfileChoice, SERVERS},
-    quantity, settings,
+    profiles::{ProfileChoice, REGISTRY_SETTINGS, SERVERS},
+    quantity,
+    schemas::{self, Registry},
+    settings,
     startup::Startup,
 };
 
@@ -121,6 +123,24 @@ impl Bootstrap {
         self.startup
     }
 
+    /// The schema registry of the same cluster, unless `url` names one. `arguments` are the
+    /// client's own settings.
+    pub fn registry(
+        &self,
+        url: Option<&str>,
+        file: Option<&Path>,
+        arguments: &[String],
+    ) -> Outcome<Registry> {
+        let is_connection =
+            |it: &String| [SERVERS, "sasl.", "security."].iter().any(|name| it.starts_with(name));
+        let is_elsewhere =
+            file.is_some() || self.zookeeper.is_some() || arguments.iter().any(is_connection);
+        let servers = self.bootstrap_server.as_deref();
+        let is_local = servers.is_none_or(|it| [DEFAULT_SERVERS, "127.0.0.1:9092"].contains(&it));
+        let profile = self.profile.get(servers.is_none() && !is_elsewhere)?;
+        schemas::connect(url, file, profile, is_local && !is_elsewhere)
+    }
+
     /// Fills in `config`, and returns its TLS and SASL part. The sources are, weakest first: the
     /// profile, the file of `--command-config`, the `name=value` arguments of `flag`, and `-b`.
     pub fn configure(
@@ -138,7 +158,7 @@ impl Bootstrap {
         profile.map_or(Ok(()), |profile| profile.apply(config.client()))?;
         let mut security = settings::apply_file(file, |name, value| {
             has_address |= name == SERVERS;
-            config.set_if_known(name, value)
+            Ok(REGISTRY_SETTINGS.contains(&name) || config.set_if_known(name, value)?)
         })?;
         if let Some(profile) = profile {
             let has_sasl =

@@ -4,6 +4,7 @@
 use std::{
     fs::{self, File},
     io::{Read, Seek, SeekFrom},
+    net::TcpListener,
     path::{self, Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::atomic::{AtomicBool, Ordering},
@@ -27,6 +28,16 @@ const CONTROLLER_PORT_OFFSET: u16 = 100;
 /// How far a node's metrics port is above its client port.
 const METRICS_PORT_OFFSET: u16 = 50;
 
+/// The same for its schema registry, unless the client ports are the default ones.
+const REGISTRY_PORT_OFFSET: u16 = 75;
+
+const DEFAULT_PORT: u16 = 9092;
+
+/// The port at which clients expect a schema registry.
+const DEFAULT_REGISTRY_PORT: u16 = 8081;
+
+const REGISTRY: &str = "millrace.registry.listener";
+
 /// Start a cluster on this machine, and stop it with Ctrl-C
 #[derive(Debug, Args)]
 pub struct DevCluster {
@@ -34,8 +45,9 @@ pub struct DevCluster {
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(2..=9))]
     nodes: u16,
     /// Client port of the first node; the others follow. Metrics ports are 50 higher, and
-    /// controller ports 100
-    #[arg(long, default_value_t = 9092, value_parser = clap::value_parser!(u16).range(1..=65_400))]
+    /// controller ports 100. Schema registry ports start at 8081, or with another --port 75 higher
+    #[arg(long, default_value_t = DEFAULT_PORT)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=65_400))]
     port: u16,
     /// Directory for the nodes' settings, logs and data; a later run continues with it
     #[arg(long, value_name = "DIR", default_value = "millrace-cluster")]
@@ -53,6 +65,8 @@ struct Node {
     log: PathBuf,
     /// Where this run begins in the log.
     log_start: u64,
+    /// The address of its schema registry, unless that is off or `--set` has moved it.
+    registry: Option<String>,
 }
 
 fn about(path: &Path) -> impl Fn(std::io::Error) -> Failure {
@@ -80,7 +94,24 @@ impl DevCluster {
         format!("127.0.0.1:{}", self.port + offset + id - 1)
     }
 
-    fn properties(&self, id: u16, data: &Path) -> String {
+    /// `None` if `--set` decides, or if the port is taken. The cluster is useful without it.
+    fn registry_address(&self, id: u16) -> Option<String> {
+        if self.set.iter().any(|given| given.trim().starts_with(REGISTRY)) {
+            return None;
+        }
+        let address = match self.port {
+            DEFAULT_PORT => format!("127.0.0.1:{}", DEFAULT_REGISTRY_PORT + id - 1),
+            _ => self.address(id, REGISTRY_PORT_OFFSET),
+        };
+        let is_free = TcpListener::bind(&address).inspect_err(|error| {
+            millrace_engine::notice!(
+                "millrace: node {id} has no schema registry: {address}: {error}"
+            );
+        });
+        is_free.is_ok().then_some(address)
+    }
+
+    fn properties(&self, id: u16, data: &Path, registry: Option<&str>) -> String {
         let voter = |id| format!("{id}@{}", self.address(id, CONTROLLER_PORT_OFFSET));
         let voters: Vec<_> = (1..=self.nodes).map(voter).collect();
         let (clients, peers) = (self.address(id, 0), self.address(id, CONTROLLER_PORT_OFFSET));
@@ -101,6 +132,7 @@ impl DevCluster {
             "millrace.shards=1".to_owned(),
             "millrace.spin.us=0".to_owned(),
         ];
+        lines.extend(registry.map(|address| format!("{REGISTRY}={address}")));
         let name = |line: &str| line.split('=').next().unwrap_or_default().trim().to_owned();
         lines.retain(|line| self.set.iter().all(|given| name(given) != name(line)));
         // A console that has been moved may be open to other hosts.
@@ -122,7 +154,9 @@ impl DevCluster {
         let (settings, log) = (folder.join("server.properties"), folder.join("server.log"));
         fs::create_dir_all(&folder).map_err(about(&folder))?;
         let data = path::absolute(folder.join("data")).map_err(about(&folder))?;
-        fs::write(&settings, self.properties(id, &data)).map_err(about(&settings))?;
+        let registry = self.registry_address(id);
+        fs::write(&settings, self.properties(id, &data, registry.as_deref()))
+            .map_err(about(&settings))?;
         let file = File::options().append(true).create(true).open(&log).map_err(about(&log))?;
         let log_start = file.metadata().map_err(about(&log))?.len();
         let program = std::env::current_exe().map_err(about(Path::new("/proc/self/exe")))?;
@@ -130,7 +164,7 @@ impl DevCluster {
         command.args(["serve", "--config"]).arg(&settings).stdin(Stdio::null());
         let process =
             command.stdout(Stdio::null()).stderr(file).spawn().map_err(about(&program))?;
-        Ok(Node { id, process: Some(process), settings, log, log_start })
+        Ok(Node { id, process: Some(process), settings, log, log_start, registry })
     }
 
     fn supervise(&self, nodes: &mut [Node], stop: &AtomicBool) -> Outcome {
@@ -158,6 +192,9 @@ impl DevCluster {
             "The cluster is ready on {}. Stop it with Ctrl-C.",
             addresses.join(",")
         ))?;
+        if let Some(address) = nodes.iter().find_map(|node| node.registry.as_ref()) {
+            out.line(&format!("The schema registry is at http://{address}"))?;
+        }
         if let Some(address) = self.console_address() {
             out.line(&format!("The console is at http://{address}/"))?;
         }

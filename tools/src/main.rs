@@ -30,6 +30,7 @@ mod places;
 mod produce;
 mod profiles;
 mod quantity;
+mod schemas;
 mod serve;
 mod settings;
 mod shims;
@@ -99,6 +100,9 @@ enum Command {
     /// List, create and delete SCRAM users, and change their passwords
     #[command(subcommand)]
     Users(Box<users::Users>),
+    /// List, register, check and delete the schemas of a schema registry
+    #[command(subcommand)]
+    Schemas(Box<schemas::Schemas>),
     /// Describe the cluster, and drain, balance and decommission its brokers
     #[command(subcommand)]
     Cluster(cluster::Cluster),
@@ -146,6 +150,7 @@ impl Command {
             Self::Configs(command) => command.run(),
             Self::Acls(command) => command.run(),
             Self::Users(command) => command.run(),
+            Self::Schemas(command) => command.run(),
             Self::Cluster(command) => command.run(),
             Self::Mirror(command) => command.run(),
             Self::Tier(command) => command.run(),
@@ -162,6 +167,9 @@ impl Command {
 }
 
 fn main() -> ExitCode {
+    if let Some(code) = schemas::worker::run_if_asked(&Vec::from_iter(std::env::args_os())) {
+        return code;
+    }
     logging::install();
     let code = run();
     millrace_engine::notice::flush();

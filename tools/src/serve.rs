@@ -250,7 +250,8 @@ fn start(config: BrokerConfig, resources: &Resources) -> Outcome<(broker::Runnin
     let watch = Watch::begin()
         .map_err(|error| Failure::line(format!("cannot install signal handlers: {error}")))?;
     systemd::starting(config.cluster.names_other_nodes());
-    let running = broker::start(config, resources.options())?;
+    let worker = Some(crate::schemas::worker::command());
+    let running = broker::start_with_worker(config, resources.options(), worker)?;
     let stop = running.stopper();
     watch.running(move || {
         systemd::stopping();

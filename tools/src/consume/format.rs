@@ -7,10 +7,15 @@
 //! Two letters are our own: `%H`, the headers as `kafka-console-consumer.sh` prints them, that is
 //! `name:value,...` or `NO_HEADERS`, and `%d`, the delivery count in a share group.
 
+use std::rc::Rc;
+
 use millrace_net::client::consumer::RecordView;
 
 use super::deserializer::Deserializer;
-use crate::failure::{Failure, Outcome};
+use crate::{
+    failure::{Failure, Outcome},
+    schemas::Decoder,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Piece {
@@ -46,6 +51,7 @@ pub struct Format {
     pieces: Vec<Piece>,
     null: Vec<u8>,
     deserializers: Deserializers,
+    decoder: Option<Rc<Decoder>>,
 }
 
 impl Format {
@@ -68,12 +74,22 @@ impl Format {
             }
         }
         push_text(&mut pieces, &mut literal);
-        Ok(Self { pieces, null: null.as_bytes().to_vec(), deserializers: Deserializers::default() })
+        Ok(Self {
+            pieces,
+            null: null.as_bytes().to_vec(),
+            deserializers: Deserializers::default(),
+            decoder: None,
+        })
     }
 
     /// The same format with other deserializers.
     pub fn with(self, deserializers: Deserializers) -> Self {
         Self { deserializers, ..self }
+    }
+
+    /// The same format, in which keys and values with a schema are JSON.
+    pub fn decoding(self, decoder: Decoder) -> Self {
+        Self { decoder: Some(Rc::new(decoder)), ..self }
     }
 
     /// The one for records of `__consumer_offsets`.
@@ -82,6 +98,7 @@ impl Format {
             pieces: vec![Piece::Commit],
             null: Vec::new(),
             deserializers: Deserializers::default(),
+            decoder: None,
         }
     }
 
@@ -117,8 +134,16 @@ impl Format {
                     None => out.extend_from_slice(b"NOT_PRESENT"),
                 },
                 Piece::Timestamp => number(record.timestamp_ms, out),
-                Piece::Key => self.field(self.deserializers.key, record.key, out)?,
-                Piece::Value => self.field(self.deserializers.value, record.value, out)?,
+                Piece::Key => match self.decoder.as_ref().map_or(Ok(None), |it| it.key(record))? {
+                    Some(json) => out.extend_from_slice(json.as_bytes()),
+                    None => self.field(self.deserializers.key, record.key, out)?,
+                },
+                Piece::Value => {
+                    match self.decoder.as_ref().map_or(Ok(None), |it| it.value(record))? {
+                        Some(json) => out.extend_from_slice(json.as_bytes()),
+                        None => self.field(self.deserializers.value, record.value, out)?,
+                    }
+                }
                 Piece::KeyLength => length(record.key, out),
                 Piece::ValueLength => length(record.value, out),
                 Piece::Commit => super::commits::print(record, out),

@@ -41,6 +41,7 @@ use crate::{
     output::Output,
     pattern::Pattern,
     quantity::{self, Limit},
+    schemas::Decoder,
     signal,
 };
 
@@ -86,6 +87,14 @@ pub struct Consume {
     exit_at_end: bool,
     #[command(flatten)]
     fields: Fields,
+    /// Print keys and values that have a schema of the registry as JSON
+    #[arg(long, conflicts_with = "commits")]
+    #[arg(conflicts_with_all = ["skip_message_on_error", "reject_message_on_error"])]
+    decode: bool,
+    /// URL of the schema registry [default: schema.registry.url of the profile, or for
+    /// localhost:9092 http://localhost:8081]
+    #[arg(long, value_name = "URL", requires = "decode")]
+    registry: Option<String>,
     /// Print the number of records on standard error at the end
     #[arg(long)]
     count: bool,
@@ -103,7 +112,7 @@ pub struct Consume {
 impl Consume {
     /// Runs the command.
     pub fn run(self) -> Outcome {
-        let format = self.fields.format()?;
+        let format = self.format()?;
         if self.sharing.share {
             return share::run(&self, &format);
         }
@@ -144,6 +153,20 @@ impl Consume {
             None => Ok(()),
             Some(error) => Err(give_up(consumer, error)),
         }
+    }
+
+    fn format(&self) -> Outcome<Format> {
+        let format = self.fields.format()?;
+        if !self.decode {
+            return Ok(format);
+        }
+        self.bootstrap
+            .registry(
+                self.registry.as_deref(),
+                self.command_config.as_deref(),
+                &self.consumer_property,
+            )
+            .map(|registry| format.decoding(Decoder::new(registry)))
     }
 
     fn report_count(&self, count: u64) {
@@ -259,6 +282,7 @@ impl Consume {
                 millrace_engine::notice!("millrace: {reason}; skipping the record");
                 Ok(())
             }
+            Err(reason) if self.decode => Err(ClientError::invalid(reason)),
             printed => printed.map_err(|reason| {
                 ClientError::invalid(format!(
                     "{reason}; choose another deserializer, or pass --skip-message-on-error"

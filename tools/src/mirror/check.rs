@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-use millrace_engine::types::lean::LeanCollect;
+use millrace_engine::{meta::SCHEMAS_TOPIC, types::lean::LeanCollect};
 use millrace_net::{
     client::{
         admin::{
@@ -34,7 +34,7 @@ use super::{
         groups::{Rules, reconcile},
         shown,
     },
-    replicas,
+    replicas, schemas,
     selection::{Selection, TopicFlags},
     sides::{Side, SideFlags},
     sync::{
@@ -88,6 +88,10 @@ impl Check {
         let mut report = examine(&mut source, &mut target, &wanted)?;
         if report.problems.is_empty() {
             report.add_copies(&mut target, &names)?;
+            let has_schemas = names.iter().any(|it| it == SCHEMAS_TOPIC);
+            report
+                .warnings
+                .extend(has_schemas.then(|| schemas::unsupported(&sides.source)).flatten());
         }
         let printed = self.print(names, &report);
         match report.problems.len() {
@@ -365,6 +369,11 @@ impl Report {
                         them in several sets";
             self.warnings.push(line.to_owned());
         }
+        let is_left_out = !names.contains(&SCHEMAS_TOPIC)
+            && !inventory.target().topics.contains_key(SCHEMAS_TOPIC);
+        if is_left_out && source.topics.contains_key(SCHEMAS_TOPIC) {
+            self.warnings.push(schemas::left_out());
+        }
         let all = wanted.selection.with_vendors();
         let vendors = source.topics.values().filter(|it| {
             !it.internal && all.contains(&it.name) && !wanted.selection.contains(&it.name)
@@ -385,7 +394,11 @@ impl Report {
         let refused = none_of("the source refuses the fence", trial.refusals()).err();
         let advice = "leave these topics out with --exclude; to move them, stop their producers, \
                       and use `mirror run --exit-at-end` and --force";
-        self.problems.extend(refused.map(|line| format!("{line}; {advice}")));
+        let of_schemas = |line: &str| match line.contains(SCHEMAS_TOPIC) {
+            true => format!("; for {SCHEMAS_TOPIC}, {}", schemas::ADVICE),
+            false => String::new(),
+        };
+        self.problems.extend(refused.map(|line| format!("{line}; {advice}{}", of_schemas(&line))));
         self.warnings.extend(trial.leaks());
         self.fence = trial.describe();
         if fence.hits_followers(source)? {

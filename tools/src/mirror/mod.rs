@@ -16,6 +16,7 @@ mod machine;
 mod planted;
 mod replicas;
 mod run;
+mod schemas;
 mod selection;
 mod sides;
 mod status;

@@ -85,6 +85,11 @@ impl Side {
         &self.config
     }
 
+    /// How a client logs in.
+    pub fn security(&self) -> &ClientSecurity {
+        &self.security
+    }
+
     /// The same cluster, with no timeout above `timeout_ms`.
     pub fn with_timeout(&self, timeout_ms: u64) -> Self {
         let mut side = self.clone();

@@ -1,6 +1,7 @@
 //! `millrace produce`: each line of standard input is a record, as with
 //! `kafka-console-producer.sh` and kcat.
 
+mod encoding;
 mod line;
 mod line_end;
 pub mod tally;
@@ -13,6 +14,7 @@ use std::{
 };
 
 use clap::Args;
+use encoding::{Encoders, Encoding};
 use line::Layout;
 use line_end::LineEnd;
 use millrace_net::client::{
@@ -53,6 +55,8 @@ pub struct Produce {
     /// Send a key or value that equals this text as null
     #[arg(long, value_name = "TEXT")]
     null_marker: Option<String>,
+    #[command(flatten)]
+    encoding: Encoding,
     /// What ends a line
     #[arg(long, value_enum, default_value = "lf")]
     line_end: LineEnd,
@@ -102,11 +106,16 @@ impl Produce {
         let layout = self.layout()?;
         let headers = self.headers()?;
         let (config, security) = self.config()?;
+        let encoders = self.encoding.load(
+            &self.bootstrap,
+            self.command_config.as_deref(),
+            &self.producer_property,
+        )?;
         let connect = || Producer::connect_secured(config.clone(), &security);
         let producer = self.bootstrap.startup().connect(config.max_block_ms, connect)?;
         let explain = |error| with_quorum_state(error, &config.client, &security);
         let tally = Tally::start();
-        let sent = self.send_lines(&producer, &layout, &headers, &tally, &explain);
+        let sent = self.send_lines(&producer, (&layout, &encoders), &headers, &tally, &explain);
         producer.flush();
         drop(producer);
         let ended = tally.finish(explain);
@@ -116,7 +125,7 @@ impl Produce {
     fn send_lines(
         &self,
         producer: &Producer,
-        layout: &Layout,
+        (layout, encoders): (&Layout, &Encoders),
         headers: &[(String, String)],
         tally: &Arc<Tally>,
         explain: &dyn Fn(ClientError) -> ClientError,
@@ -135,7 +144,12 @@ impl Produce {
             for line in self.line_end.split(&text) {
                 self.throttle(start, sent);
                 sent += 1;
+                if encoders.skips(line) {
+                    continue;
+                }
                 let mut parts = layout.parse(line, sent)?;
+                let key = self.key.as_deref().map(str::as_bytes).or(parts.key);
+                let [encoded_key, encoded_value] = encoders.encode([key, parts.value], sent)?;
                 let given =
                     headers.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
                 parts.headers.extend(given);
@@ -143,8 +157,8 @@ impl Produce {
                     topic: &self.topic,
                     partition: self.partition,
                     timestamp_ms: None,
-                    key: self.key.as_deref().map(str::as_bytes).or(parts.key),
-                    value: parts.value,
+                    key: encoded_key.as_deref().or(key),
+                    value: encoded_value.as_deref().or(parts.value),
                     headers: &parts.headers,
                 };
                 self.send(producer, &record, tally).map_err(explain)?;

@@ -10,7 +10,7 @@ use millrace_net::client::config::ClientConfig;
 
 use super::{
     file::ProfileFile,
-    profile::{Profile, SERVERS},
+    profile::{Profile, REGISTRY_SETTINGS, SERVERS},
 };
 use crate::{
     failure::{Failure, Outcome},
@@ -61,7 +61,8 @@ impl Create {
     fn settings(&self) -> Outcome<BTreeMap<String, String>> {
         let mut all = BTreeMap::new();
         let security = settings::apply_file(self.command_config.as_deref(), |name, value| {
-            let is_known = ClientConfig::new("").set_if_known(name, value)?;
+            let is_known = REGISTRY_SETTINGS.contains(&name)
+                || ClientConfig::new("").set_if_known(name, value)?;
             all.extend(is_known.then(|| (name.to_owned(), value.to_owned())));
             Ok(is_known)
         })?;

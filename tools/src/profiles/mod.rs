@@ -13,7 +13,7 @@ pub use choice::{ProfileChoice, VARIABLE};
 use clap::Subcommand;
 use file::ProfileFile;
 use millrace_net::client::security::PROTOCOL;
-pub use profile::SERVERS;
+pub use profile::{LOGIN, Profile, REGISTRY_SETTINGS, SERVERS, TRUSTSTORE, URL};
 
 use crate::{
     failure::{Failure, Outcome},

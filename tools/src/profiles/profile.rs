@@ -15,6 +15,18 @@ use crate::failure::{Failure, Outcome};
 /// The setting that every profile has.
 pub const SERVERS: &str = "bootstrap.servers";
 
+/// The address of a schema registry. These three have the names of Confluent's clients.
+pub const URL: &str = "schema.registry.url";
+
+/// `USER:PASSWORD` for that registry.
+pub const LOGIN: &str = "basic.auth.user.info";
+
+/// A PEM file with the authorities of its certificate.
+pub const TRUSTSTORE: &str = "schema.registry.ssl.truststore.location";
+
+/// The settings that are not for a Kafka client.
+pub const REGISTRY_SETTINGS: [&str; 3] = [URL, LOGIN, TRUSTSTORE];
+
 const NAME_BYTES_MAX: usize = 64;
 
 /// A profile with a valid name, a valid address and only connection settings. Settings of producers
@@ -58,6 +70,10 @@ impl Profile {
         self.settings.get(SERVERS).map_or("", String::as_str)
     }
 
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.settings.get(name).map(String::as_str)
+    }
+
     /// All settings, including secrets.
     pub(super) fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
         self.settings.iter().map(|(name, value)| (name.as_str(), value.as_str()))
@@ -77,7 +93,7 @@ impl Profile {
     /// Sets the address and the other settings that are not about security.
     pub fn apply(&self, config: &mut ClientConfig) -> Result<(), ClientError> {
         for (name, value) in self.settings().filter(|it| !ClientSecurity::is_setting(it.0)) {
-            if !config.set_if_known(name, value)? {
+            if !REGISTRY_SETTINGS.contains(&name) && !config.set_if_known(name, value)? {
                 return Err(ClientError::invalid(format!(
                     "{name} is not a connection setting; check its spelling or remove it"
                 )));

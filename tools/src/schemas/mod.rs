@@ -1,0 +1,272 @@
+//! `millrace schemas`: the subjects of any registry with Confluent's API.
+
+mod address;
+mod import;
+mod records;
+mod registry;
+mod submit;
+pub mod worker;
+
+use clap::{Args, Subcommand};
+use millrace_engine::text::is_control;
+use millrace_net::client::registry::escape;
+use serde_json::{Value, json};
+
+use self::{
+    address::Address,
+    registry::{items, text_of, type_of, version_path},
+};
+pub use self::{
+    address::connect,
+    records::{Decoder, Encoder},
+    registry::{Named, Registry},
+};
+use crate::{failure::Outcome, output::Output, table::Table};
+
+/// The actions on schemas.
+#[derive(Debug, Subcommand)]
+pub enum Schemas {
+    /// List the subjects with their latest versions, or all versions of one subject
+    List(List),
+    /// Print a schema
+    Get(Get),
+    /// Register a schema as the next version of a subject
+    Register(submit::Submit),
+    /// Test whether a schema could be registered, and fail if not
+    Check(submit::Submit),
+    /// Delete a subject or one of its versions; records can still be read by their IDs
+    Delete(Delete),
+    /// Show or change the compatibility level and the mode, of a subject or of the registry
+    Config(Config),
+    Import(import::Import),
+}
+
+/// Which versions to list.
+#[derive(Debug, Args)]
+pub struct List {
+    #[command(flatten)]
+    address: Address,
+    /// List all versions of this subject
+    subject: Option<String>,
+    /// Include what is soft-deleted
+    #[arg(long)]
+    deleted: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// Which schema to print.
+#[derive(Debug, Args)]
+pub struct Get {
+    #[command(flatten)]
+    address: Address,
+    /// Subject, with the version unless it is the latest
+    #[arg(value_name = "SUBJECT[:VERSION]", required_unless_present = "id", conflicts_with = "id")]
+    subject: Option<Named>,
+    /// The ID that records have
+    #[arg(long)]
+    id: Option<u32>,
+    /// Print JSON, which also has the ID, the type and the references
+    #[arg(long)]
+    json: bool,
+}
+
+/// What to delete.
+#[derive(Debug, Args)]
+pub struct Delete {
+    #[command(flatten)]
+    address: Address,
+    /// Subject, with a version to delete only that
+    #[arg(value_name = "SUBJECT[:VERSION]")]
+    subject: Named,
+    /// Delete for good what has been deleted before; records with these schemas become unreadable
+    #[arg(long)]
+    permanent: bool,
+}
+
+/// The settings to show or change.
+#[derive(Debug, Args)]
+pub struct Config {
+    #[command(flatten)]
+    address: Address,
+    /// Subject [default: the whole registry]
+    subject: Option<String>,
+    /// BACKWARD, FORWARD or FULL, each also with _TRANSITIVE, or NONE
+    #[arg(long, value_name = "LEVEL")]
+    compatibility: Option<String>,
+    /// READWRITE, READONLY or IMPORT
+    #[arg(long)]
+    mode: Option<String>,
+    /// Remove both settings, so that the defaults hold
+    #[arg(long, conflicts_with_all = ["compatibility", "mode"])]
+    reset: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+impl Schemas {
+    /// Runs the command.
+    pub fn run(self) -> Outcome {
+        match self {
+            Self::List(action) => action.run(),
+            Self::Get(action) => action.run(),
+            Self::Register(action) => action.register(),
+            Self::Check(action) => action.check(),
+            Self::Delete(action) => action.run(),
+            Self::Config(action) => action.run(),
+            Self::Import(action) => action.run(),
+        }
+    }
+}
+
+impl List {
+    fn run(&self) -> Outcome {
+        let (mut registry, query) = (self.address.connect()?, format!("?deleted={}", self.deleted));
+        let paths: Vec<_> = match &self.subject {
+            Some(subject) => {
+                let numbers =
+                    registry.get(&format!("/subjects/{}/versions{query}", escape(subject)))?;
+                items(&numbers)
+                    .iter()
+                    .filter_map(Value::as_i64)
+                    .map(|it| version_path(subject, it))
+                    .collect()
+            }
+            None => {
+                let subjects = registry.get(&format!("/subjects{query}"))?;
+                items(&subjects)
+                    .iter()
+                    .filter_map(Value::as_str)
+                    .map(|it| version_path(it, "latest"))
+                    .collect()
+            }
+        };
+        let mut table = Table::new(&[("SUBJECT", 0), ("VERSION", 0), ("ID", 0), ("TYPE", 0)]);
+        let mut rows = Vec::new();
+        for path in paths {
+            // It may have been deleted meanwhile.
+            let Some(it) = registry.find(&format!("{path}{query}"))? else { continue };
+            let (subject, version, id, kind) =
+                (text_of(&it, "subject"), &it["version"], &it["id"], type_of(&it));
+            table.row(vec![
+                subject.to_owned(),
+                version.to_string(),
+                id.to_string(),
+                kind.to_owned(),
+            ]);
+            rows.push(json!({ "subject": subject, "version": version, "id": id, "type": kind }));
+        }
+        if self.json {
+            return print_json(&rows.into());
+        }
+        let mut output = Output::new();
+        table.print_lines(&mut output)?;
+        output.flush()
+    }
+}
+
+impl Get {
+    fn run(&self) -> Outcome {
+        let by_id = || format!("/schemas/ids/{}", self.id.unwrap_or_default());
+        let found =
+            self.address.connect()?.get(&self.subject.as_ref().map_or_else(by_id, Named::path))?;
+        if self.json {
+            return print_json(&found);
+        }
+        let mut output = Output::new();
+        for line in text_of(&found, "schema").lines() {
+            output.line(&line.split('\t').map(printable).collect::<Vec<_>>().join("\t"))?;
+        }
+        output.flush()
+    }
+}
+
+impl Delete {
+    fn run(&self) -> Outcome {
+        let Named { subject, version } = &self.subject;
+        let path = if version.is_some() {
+            self.subject.path()
+        } else {
+            format!("/subjects/{}", escape(subject))
+        };
+        let target = format!("{path}?permanent={}", self.permanent);
+        let deleted = self.address.connect()?.call("DELETE", &target, &Value::Null)?;
+        let what = match items(&deleted) {
+            [] => format!("version {deleted}"),
+            all => format!(
+                "the versions {}",
+                Vec::from_iter(all.iter().map(Value::to_string)).join(", ")
+            ),
+        };
+        print_line(&format!(
+            "Deleted {what} of {subject}{}.",
+            if self.permanent { " permanently" } else { "" }
+        ))
+    }
+}
+
+impl Config {
+    fn run(&self) -> Outcome {
+        let mut registry = self.address.connect()?;
+        let subject =
+            self.subject.as_deref().map(|it| format!("/{}", escape(it))).unwrap_or_default();
+        let mut changes =
+            [("mode", "mode", &self.mode), ("config", "compatibility", &self.compatibility)];
+        // A registry that is read-only takes no other change.
+        if self.mode.as_ref().is_some_and(|it| it.to_ascii_uppercase().starts_with("READONLY")) {
+            changes.reverse();
+        }
+        for (path, field, value) in changes {
+            let path = format!("/{path}{subject}");
+            if let Some(value) = value {
+                registry.call("PUT", &path, &json!({ field: value.to_ascii_uppercase() }))?;
+            } else if self.reset && registry.find(&path)?.is_some() {
+                registry.call("DELETE", &path, &Value::Null)?;
+            }
+        }
+        let level = registry.get(&format!("/config{subject}?defaultToGlobal=true"))?;
+        let mode =
+            registry.find(&format!("/mode{subject}?defaultToGlobal=true"))?.unwrap_or_default();
+        let (level, mode) =
+            (text_of(&level, "compatibilityLevel"), mode["mode"].as_str().unwrap_or("READWRITE"));
+        match self.json {
+            true => print_json(&json!({ "compatibility": level, "mode": mode })),
+            false => print_line(&format!("compatibility={level} mode={mode}")),
+        }
+    }
+}
+
+/// What Millrace's registry cannot continue of a `version` of `subject`.
+pub fn unsupported_in(subject: &str, version: &Value) -> Option<String> {
+    let has = |name: &str| {
+        version[name].as_object().is_some_and(|it| it.values().any(|it| !it.is_null()))
+    };
+    match [("ruleSet", "rules"), ("metadata", "metadata")].into_iter().find(|it| has(it.0)) {
+        _ if subject.starts_with(":.") => Some(format!("the context of {subject}")),
+        found => found.map(|it| format!("the {} of {subject}", it.1)),
+    }
+}
+
+/// JSON in which nothing acts on a terminal. Such characters can only be in its strings.
+fn printable(json: &str) -> String {
+    let mut text = String::with_capacity(json.len());
+    for letter in json.chars() {
+        match is_control(letter) {
+            true => text.push_str(&format!("\\u{:04x}", u32::from(letter))),
+            false => text.push(letter),
+        }
+    }
+    text
+}
+
+fn print_json(json: &Value) -> Outcome {
+    print_line(&printable(&json.to_string()))
+}
+
+fn print_line(line: &str) -> Outcome {
+    let mut output = Output::new();
+    output.escaped_line(line)?;
+    output.flush()
+}

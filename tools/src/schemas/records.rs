@@ -1,0 +1,126 @@
+//! Records with a schema, for `millrace produce --schema` and `millrace consume --decode`.
+
+use std::{
+    cell::RefCell,
+    collections::{HashMap, HashSet},
+    fmt,
+};
+
+use millrace_formats::Codec;
+use millrace_net::client::{
+    consumer::RecordView,
+    registry::{Frame, SchemaId},
+};
+
+use super::{Named, Registry, printable};
+use crate::failure::{Failure, Outcome};
+
+/// The schemas that a decoder keeps, and the different warnings that it gives.
+const KEPT_MAX: usize = 1_000;
+
+/// Turns JSON into the keys or the values of one schema.
+pub struct Encoder {
+    id: i32,
+    codec: Codec,
+}
+
+impl Encoder {
+    pub fn new(registry: &mut Registry, named: &Named, message: Option<&str>) -> Outcome<Self> {
+        let (schema, source) = registry.source(&named.path())??;
+        let unusable = |why: &str| Failure::line(format!("subject {}: {why}", named.subject));
+        let id = schema["id"].as_i64().and_then(|it| it.try_into().ok());
+        let id = id.ok_or_else(|| unusable("the registry has sent no ID"))?;
+        Ok(Self { id, codec: Codec::for_writing(&source, message).map_err(|it| unusable(&it))? })
+    }
+
+    /// The error says why `json` does not fit the schema.
+    pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, String> {
+        let json = str::from_utf8(json).map_err(|_| "it is not UTF-8")?;
+        Ok(Frame::encode(self.id, &self.codec.encode(json)?))
+    }
+}
+
+/// Turns keys and values into JSON.
+pub struct Decoder(RefCell<State>);
+
+struct State {
+    registry: Registry,
+    codecs: HashMap<SchemaId, Result<Codec, String>>,
+    warnings: HashSet<String>,
+}
+
+impl fmt::Debug for Decoder {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("Decoder")
+    }
+}
+
+/// So that a format which has one can be compared.
+impl PartialEq for Decoder {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self, other)
+    }
+}
+
+impl Eq for Decoder {}
+
+impl Decoder {
+    pub fn new(registry: Registry) -> Self {
+        Self(RefCell::new(State { registry, codecs: HashMap::new(), warnings: HashSet::new() }))
+    }
+
+    /// `None` if the key is to be printed as it is. Keys are often plain text, so a key without a
+    /// schema gets no warning. It fails only if the registry cannot be used.
+    pub fn key(&self, record: &RecordView<'_>) -> Result<Option<String>, String> {
+        Frame::of_key(record)
+            .map_or(Ok(None), |it| self.0.borrow_mut().decode(record, "key", Some(it)))
+    }
+
+    /// The same for the value.
+    pub fn value(&self, record: &RecordView<'_>) -> Result<Option<String>, String> {
+        let decode = |_| self.0.borrow_mut().decode(record, "value", Frame::of_value(record));
+        record.value.map_or(Ok(None), decode)
+    }
+}
+
+impl State {
+    fn decode(
+        &mut self,
+        record: &RecordView<'_>,
+        part: &str,
+        frame: Option<Frame<'_>>,
+    ) -> Result<Option<String>, String> {
+        let decoded = match frame {
+            Some(frame) => match self.codec(frame.id).map_err(|failure| failure.to_string())? {
+                Ok(codec) => codec.decode(&frame.data()),
+                Err(why) => Err(why.clone()),
+            }
+            .map_err(|why| format!("schema {}: {why}", frame.id)),
+            None => Err("it names no schema".to_owned()),
+        };
+        if let Err(why) = &decoded
+            && self.warnings.len() < KEPT_MAX
+            && self.warnings.insert(format!("{part} {why}"))
+        {
+            let RecordView { topic, partition, offset, .. } = record;
+            millrace_engine::notice!(
+                "millrace: the {part} at offset {offset} of {topic}-{partition} is printed as it \
+                 is, like any later one for this reason: {why}"
+            );
+        }
+        Ok(decoded.ok().map(|json| printable(&json)))
+    }
+
+    fn codec(&mut self, id: SchemaId) -> Outcome<&Result<Codec, String>> {
+        if !self.codecs.contains_key(&id) {
+            let kind = if matches!(id, SchemaId::Guid(_)) { "guids" } else { "ids" };
+            let found = self.registry.source(&format!("/schemas/{kind}/{id}"))?;
+            let codec = found.map_err(|it| it.to_string()).and_then(|it| Codec::for_reading(&it.1));
+            if self.codecs.len() >= KEPT_MAX {
+                self.codecs.clear();
+            }
+            self.codecs.insert(id, codec);
+        }
+        Ok(&self.codecs[&id])
+    }
+}
