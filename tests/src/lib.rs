@@ -34,6 +34,7 @@ pub mod proxy;
 pub mod random;
 pub mod reaction;
 pub mod ready;
+pub mod registry;
 pub mod relay;
 pub mod results;
 pub mod server;

@@ -9,4 +9,5 @@ mod failures;
 mod migration;
 mod node;
 mod protocol;
+mod registry;
 mod storage;

@@ -20,6 +20,7 @@ use millrace_tests::{
     command,
     kernel::{self, Signal},
     pki::Authority,
+    registry::{LISTENER, Registry, record_of},
     speed::TIMEOUT,
 };
 use tempfile::TempDir;
@@ -299,12 +300,12 @@ fn upgrade_under_load(release: &Path, peer_protocol: &str) {
     });
 }
 
-/// The release must have protocol level 8.
-fn upgrade_and_downgrade(release: &Path) {
+/// `level` is the release's highest protocol level.
+fn upgrade_and_downgrade(release: &Path, level: u8) {
     under_load(release, "SSL", ["2", "3", "2"], |secured| {
         secured.restart(&[1, 2, 3], binary());
         secured.assert_all_nodes_run(binary());
-        secured.wait_until_it_says("cluster status", "Protocol:    level 8;");
+        secured.wait_until_it_says("cluster status", &format!("Protocol:    level {level};"));
         secured.restart(&[3, 1, 2], release);
         secured.assert_all_nodes_run(release);
     });
@@ -313,13 +314,46 @@ fn upgrade_and_downgrade(release: &Path) {
 #[test]
 #[ignore = "long: builds the latest release; needs kcat"]
 fn nodes_go_from_the_latest_release_to_this_build_and_back_under_load() {
-    upgrade_and_downgrade(&Release::V0_5.binary());
+    upgrade_and_downgrade(&Release::V0_6.binary(), 9);
+}
+
+#[test]
+#[ignore = "long: builds the latest release"]
+fn the_first_schema_raises_the_level_once_all_nodes_are_upgraded() {
+    let release = Release::V0_6.binary();
+    let mut cluster = Cluster::configure(&["127.0.0.1"; 3], 3, &STEADY);
+    cluster.nodes().iter_mut().for_each(|node| launch_as(node, &release));
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    let (bootstrap, schema) = (cluster.bootstrap(), record_of(&["a"]));
+    let has_level = |level: u8| {
+        let status = command::run(&["cluster", "status", "--bootstrap-server", &bootstrap], "");
+        String::from_utf8_lossy(&status.stdout)
+            .contains(&format!(":    level {level}"))
+            .then_some(())
+    };
+    let registries = [(); 3].map(|()| Registry::default());
+    for (id, registry) in (1..).zip(&registries) {
+        if id == 3 {
+            assert_eq!(registries[0].attempt("POST /subjects/s/versions", &schema), None);
+            eventually("the level is the old one", || has_level(9));
+        }
+        let node = cluster.node(id);
+        assert!(node.stop(Signal::Terminate).success());
+        launch_as(node, binary());
+        node.set(LISTENER, registry.address());
+        node.start();
+    }
+    for registry in &registries {
+        assert_eq!(registry.register("s", &schema), 1);
+    }
+    eventually("the level is raised", || has_level(10));
 }
 
 #[test]
 #[ignore = "long: builds an earlier release; needs kcat"]
 fn nodes_skip_a_release_and_go_back_under_load() {
-    upgrade_and_downgrade(&Release::V0_4.binary());
+    upgrade_and_downgrade(&Release::V0_4.binary(), 8);
 }
 
 #[test]
@@ -341,7 +375,7 @@ fn an_upgrade_can_be_undone_under_load_until_it_is_finalized() {
         assert!(secured.cluster.node(3).stop(Signal::Terminate).success());
         secured.wait_until_it_says(finalize, "Node 3 does not respond");
         secured.cluster.node(3).start();
-        secured.wait_until_it_says(finalize, "Raised the protocol level from 7 to 9.");
+        secured.wait_until_it_says(finalize, "Raised the protocol level from 7 to 10.");
         // Transactions now take other links.
         secured.restart(&[1], binary());
 

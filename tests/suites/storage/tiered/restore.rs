@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use millrace_tests::transactions::{group_offset, init_producer};
+use millrace_tests::{
+    registry::{LISTENER, Registry, record_of},
+    transactions::{group_offset, init_producer},
+};
 use rdkafka::{
     Message,
     consumer::{BaseConsumer, Consumer},
@@ -227,4 +230,20 @@ fn a_restore_keeps_the_old_retention_and_then_needs_neither_a_state_nor_the_stor
     assert_eq!(read_partition(&new.bootstrap(), ("table", 0), Isolation::Committed).len(), 1);
     let committed = || group_offset(new.address(), "readers", TOPIC, Isolation::Committed).ok();
     assert_eq!(eventually("the coordinator has loaded", committed), 2);
+}
+
+#[test]
+fn a_restore_brings_the_schemas_back_and_skips_the_ids_that_it_may_lack() {
+    let bucket = Directory::new();
+    let (store, before, after) = (bucket.settings(), Registry::default(), Registry::default());
+    let mut old = start(&store, &[AT_ONCE, (LISTENER, before.address())]);
+    let id = before.register("orders-value", &record_of(&["a"]));
+    let schema = before.get(&format!("/schemas/ids/{id}"));
+    wait_for_upload(old.address(), "_schemas");
+    old.kill();
+
+    let new = start(&store, &[(LISTENER, after.address())]);
+    json(&restore(&store, &new.bootstrap(), &["--take-over"]));
+    assert_eq!(after.get(&format!("/schemas/ids/{id}")), schema);
+    assert!(after.register("orders-value", &record_of(&["b"])) > id + 10_000);
 }

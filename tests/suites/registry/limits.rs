@@ -1,0 +1,76 @@
+//! Schemas and clients that ask for too much.
+
+use std::{
+    fs,
+    io::{ErrorKind, Read, Write},
+    net::{TcpListener, TcpStream},
+};
+
+use millrace_tests::kernel::{self, Signal};
+
+use super::*;
+
+const REGISTER: &str = "POST /subjects/s/versions";
+
+#[test]
+fn a_schema_beyond_a_limit_is_refused_and_the_next_is_taken() {
+    let (_broker, registry) = start();
+    let large = json!({"type": "string", "doc": "x".repeat(1_000_000)}).to_string();
+    registry.assert_refuses(REGISTER, &json!({"schema": large}), 42209, "1000000");
+    let deep = r#"{"type":"array","items":"#.repeat(200) + "\"int\"" + &"}".repeat(200);
+    registry.assert_refuses(REGISTER, &json!({"schema": deep}), 42201, "");
+    let nested = "message M {".repeat(65) + &"}".repeat(65);
+    registry.assert_refuses(REGISTER, &protobuf(&nested), 42201, "31");
+    let option = format!("option (a) = {}{};", "{a:".repeat(50_000), "}".repeat(50_000));
+    registry.assert_refuses(REGISTER, &protobuf(&option), 42201, "");
+    assert_eq!(registry.register("base", &record_of(&["a"])), 1);
+    let references =
+        (0..=1_000).map(|it| json!({"name": format!("n{it}"), "subject": "base", "version": 1}));
+    let many = json!({"schema": "\"int\"", "references": Vec::from_iter(references)});
+    registry.assert_refuses(REGISTER, &many, 42201, "1000");
+    let long = format!("POST /subjects/{}/versions", "s".repeat(1_025));
+    registry.assert_refuses(&long, &record_of(&["a"]), 42208, "1024");
+    assert_eq!(registry.register("s", &protobuf("message M {}")), 2);
+}
+
+#[test]
+fn a_schema_opens_no_connection() {
+    let (_broker, registry) = start();
+    let server = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    server.set_nonblocking(true).expect("a socket");
+    let url = format!("http://{}/a.json", server.local_addr().expect("it is bound"));
+    let schema = json!({"schemaType": "JSON", "schema": json!({"$ref": url}).to_string()});
+    registry.assert_refuses(REGISTER, &schema, 42201, "a.json");
+    assert_eq!(server.accept().expect_err("no client").kind(), ErrorKind::WouldBlock);
+}
+
+#[test]
+fn a_declared_length_is_refused_before_its_body_comes() {
+    let (_broker, registry) = start();
+    assert_eq!(registry.get("/subjects"), json!([]));
+    let mut socket = TcpStream::connect(registry.address()).expect("it listens");
+    write!(socket, "{REGISTER} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9999999999\r\n\r\n")
+        .expect("it reads");
+    let mut status = [0; 12];
+    socket.read_exact(&mut status).expect("a response");
+    assert_eq!(&status, b"HTTP/1.1 413");
+}
+
+#[test]
+fn the_worker_can_open_nothing_and_is_replaced_when_it_dies() {
+    let (broker, registry) = start();
+    registry.register("s", &record_of(&["a"]));
+    let parent = format!("PPid:\t{}\n", broker.pid());
+    let mut processes = fs::read_dir("/proc").expect("Linux").flatten().map(|it| it.path());
+    let worker = processes
+        .find(|it| fs::read_to_string(it.join("status")).is_ok_and(|it| it.contains(&parent)))
+        .expect("a child");
+    let limits = fs::read_to_string(worker.join("limits")).expect("it runs");
+    let limits = Vec::from_iter(limits.split_whitespace()).join(" ");
+    assert!(limits.contains("Max open files 0 "), "{limits}");
+    let pid = worker.file_name().and_then(|it| it.to_str()?.parse().ok()).expect("a number");
+    assert!(kernel::signal(pid, Signal::Kill));
+    // The request that finds it dying may fail.
+    let _ = registry.call(REGISTER, &record_of(&["b"]));
+    assert_eq!(registry.register("s", &record_of(&["b"])), 2);
+}
