@@ -77,6 +77,10 @@ authorization:
   enabled: false
   superUsers: ["User:admin"]
 
+registry:
+  # Serves the schema registry on port 8081. With TLS, it uses HTTPS.
+  enabled: false
+
 metrics:
   podMonitor:
     # Needs the Prometheus Operator.

@@ -39,6 +39,13 @@
 {{- $_ := set $own "ssl.keystore.certificate.chain" "${dir:/etc/millrace/tls:tls.crt}" }}
 {{- end }}
 {{- end }}
+{{- if (.Values.registry).enabled }}
+{{- $_ := set $own "millrace.registry.listener" ":8081" }}
+{{- if $tls.secretName }}
+{{- $_ := set $own "millrace.registry.ssl.enable" "true" }}
+{{- $_ := set $own "listener.name.registry.ssl.client.auth" $tls.clientAuth }}
+{{- end }}
+{{- end }}
 {{- $superUsers := append .Values.authorization.superUsers "User:millrace-probe" }}
 {{- if .Values.sasl.secretName }}
 {{- $_ := set $own "sasl.mechanism.controller.protocol" "SCRAM-SHA-512" }}

@@ -7,7 +7,7 @@ spec:
     matchLabels: {{- include "millrace.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: 9092}, {port: 9404}{{ if .Values.external.enabled }}, {port: 9095}{{ end }}]
+    - ports: [{port: 9092}, {port: 9404}{{ if (.Values.registry).enabled }}, {port: 8081}{{ end }}{{ if .Values.external.enabled }}, {port: 9095}{{ end }}]
     - ports: [{port: 9093}]
       from:
         - podSelector:

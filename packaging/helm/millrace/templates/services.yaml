@@ -19,3 +19,6 @@ spec:
   selector: {{- include "millrace.selector" . | nindent 4 }}
   ports:
     - {name: kafka, port: 9092}
+    {{- if (.Values.registry).enabled }}
+    - {name: registry, port: 8081}
+    {{- end }}

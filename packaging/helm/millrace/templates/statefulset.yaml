@@ -104,6 +104,9 @@ spec:
             - {name: kafka, containerPort: 9092}
             - {name: peer, containerPort: 9093}
             - {name: metrics, containerPort: 9404}
+            {{- if (.Values.registry).enabled }}
+            - {name: registry, containerPort: 8081}
+            {{- end }}
             {{- if .Values.external.enabled }}
             - {name: external, containerPort: 9095}
             {{- end }}

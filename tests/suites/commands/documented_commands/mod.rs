@@ -16,7 +16,7 @@ use page::Page;
 
 use crate::cluster::cluster_shapes::sandbox::{self, Sandbox};
 
-const PAGES: [&str; 18] = [
+const PAGES: [&str; 19] = [
     "README.md",
     "docs/cluster.md",
     "docs/durability.md",
@@ -33,6 +33,7 @@ const PAGES: [&str; 18] = [
     "docs/reference/monitoring.md",
     "docs/reference/quorum.md",
     "docs/reference/tools.md",
+    "docs/schema-registry.md",
     "docs/security.md",
     "docs/tiered-storage.md",
 ];
@@ -164,6 +165,11 @@ fn queues() {
 #[ignore = "long: rebuilds a quorum; needs a loop device and mkfs.ext4"]
 fn recovery() {
     run_page("docs/recovery.md");
+}
+
+#[test]
+fn schema_registry() {
+    run_page("docs/schema-registry.md");
 }
 
 #[test]
