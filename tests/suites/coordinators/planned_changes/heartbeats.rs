@@ -88,6 +88,13 @@ fn few_members_get_a_short_interval_and_many_a_longer_one() {
 }
 
 #[test]
+fn a_streams_group_gets_the_full_interval_to_wait_for_its_source_topic() {
+    let broker = start(&[]);
+    Connection::open(broker.address()).and_then(|mut it| it.delete_topic(TOPIC)).expect("deleted");
+    assert_eq!(intervals(broker.address()), [100, 100, 5_000]);
+}
+
+#[test]
 fn an_interval_or_a_minimum_that_the_operator_has_set_holds() {
     let of_broker = PROTOCOLS.map(|it| (format!("group.{it}.heartbeat.interval.ms"), "5000"));
     assert_eq!(intervals(start(&of_broker).address()), [5_000; 3]);

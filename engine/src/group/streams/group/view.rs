@@ -38,8 +38,11 @@ impl Group {
     ) -> HeartbeatResponse {
         let name = "streams.heartbeat.interval.ms";
         let configured = (name, context.setting(self.members.group(), name));
+        let paced_ms = self.members.next_interval_ms(&request.member_id, configured, context);
+        // Kafka Streams stops if a source topic is missing for two intervals.
+        let lacks_source = |it: &NotReady| it.status.code == StatusCode::MissingSourceTopics;
         let heartbeat_interval_ms =
-            self.members.next_interval_ms(&request.member_id, configured, context);
+            if self.not_ready().is_some_and(lacks_source) { configured.1 } else { paced_ms };
         let member = self.members.member(&request.member_id);
         let (group, assigned) = (self.members.group(), &member.progress().assigned);
         // A member that reports other tasks may have missed a response.
