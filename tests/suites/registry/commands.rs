@@ -86,3 +86,22 @@ fn an_import_keeps_ids_versions_and_levels() {
     }
     assert!(to.register("c", &record_of(&["c"])) > 4);
 }
+
+#[test]
+fn a_deletion_is_never_ambiguous_and_shows_in_the_list() {
+    let (_broker, registry) = start();
+    for subject in ["ns", "ns:1"] {
+        registry.register(subject, &record_of(&["a"]));
+    }
+    let refused = command::run(&["schemas", "delete", "ns:1", "--registry", &registry.url()], "");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("also the name of a subject"));
+    let deleted = || {
+        let list = schemas(&registry, "list --deleted");
+        Vec::from_iter(list.lines().skip(1).map(|it| it.ends_with("true")))
+    };
+    assert_eq!(deleted(), [false, false]);
+    schemas(&registry, "delete ns:01");
+    assert_eq!(deleted(), [true, false]);
+    schemas(&registry, "delete ns:1:");
+    assert_eq!(deleted(), [true, true]);
+}

@@ -21,7 +21,11 @@ pub use self::{
     records::{Decoder, Encoder},
     registry::{Named, Registry},
 };
-use crate::{failure::Outcome, output::Output, table::Table};
+use crate::{
+    failure::{Failure, Outcome},
+    output::Output,
+    table::Table,
+};
 
 /// The actions on schemas.
 #[derive(Debug, Subcommand)]
@@ -143,20 +147,26 @@ impl List {
                     .collect()
             }
         };
-        let mut table = Table::new(&[("SUBJECT", 0), ("VERSION", 0), ("ID", 0), ("TYPE", 0)]);
+        let mut columns = vec![("SUBJECT", 0), ("VERSION", 0), ("ID", 0), ("TYPE", 0)];
+        columns.extend(self.deleted.then_some(("DELETED", 0)));
+        let mut table = Table::new(&columns);
         let mut rows = Vec::new();
         for path in paths {
             // It may have been deleted meanwhile.
             let Some(it) = registry.find(&format!("{path}{query}"))? else { continue };
             let (subject, version, id, kind) =
                 (text_of(&it, "subject"), &it["version"], &it["id"], type_of(&it));
-            table.row(vec![
-                subject.to_owned(),
-                version.to_string(),
-                id.to_string(),
-                kind.to_owned(),
-            ]);
-            rows.push(json!({ "subject": subject, "version": version, "id": id, "type": kind }));
+            // Not every registry marks a deleted version, but each hides it.
+            let is_deleted =
+                self.deleted && registry.find(&version_path(subject, version))?.is_none();
+            let mut cells =
+                vec![subject.to_owned(), version.to_string(), id.to_string(), kind.to_owned()];
+            cells.extend(self.deleted.then(|| is_deleted.to_string()));
+            table.row(cells);
+            rows.push(json!({
+                "subject": subject, "version": version, "id": id, "type": kind,
+                "deleted": is_deleted
+            }));
         }
         if self.json {
             return print_json(&rows.into());
@@ -186,13 +196,22 @@ impl Get {
 impl Delete {
     fn run(&self) -> Outcome {
         let Named { subject, version } = &self.subject;
-        let path = if version.is_some() {
+        let mut registry = self.address.connect()?;
+        let path = if let Some(version) = version {
+            let typed = format!("{subject}:{version}");
+            let same = format!("/subjects/{}/versions?deleted=true", escape(&typed));
+            if matches!(registry.ask("GET", &same, &Value::Null)?, Ok(Value::Array(_))) {
+                return Err(Failure::line(format!(
+                    "{typed} is also the name of a subject; add a colon at the end to delete that \
+                     subject, or write the version as a number with a leading 0"
+                )));
+            }
             self.subject.path()
         } else {
             format!("/subjects/{}", escape(subject))
         };
         let target = format!("{path}?permanent={}", self.permanent);
-        let deleted = self.address.connect()?.call("DELETE", &target, &Value::Null)?;
+        let deleted = registry.call("DELETE", &target, &Value::Null)?;
         let what = match items(&deleted) {
             [] => format!("version {deleted}"),
             all => format!(

@@ -23,11 +23,15 @@ pub struct Named {
 impl FromStr for Named {
     type Err = &'static str;
 
-    /// A subject may have colons too, so only a number or `latest` counts as a version.
+    /// A subject may have colons too, so only a number or `latest` counts as a version. A colon
+    /// at the end says that there is no version.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let is_version = |it: &(&str, &str)| it.1 == "latest" || it.1.parse::<u32>().is_ok();
         let split = text.rsplit_once(':').filter(is_version);
-        let (subject, version) = split.map_or((text, None), |it| (it.0, Some(it.1.to_owned())));
+        let (subject, version) = split
+            .map_or((text.strip_suffix(':').unwrap_or(text), None), |it| {
+                (it.0, Some(it.1.to_owned()))
+            });
         let named = Self { subject: subject.to_owned(), version };
         if subject.is_empty() { Err("expected SUBJECT or SUBJECT:VERSION") } else { Ok(named) }
     }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, builder::NonEmptyStringValueParser};
 use millrace_engine::text::{FileKind, has_extension};
 use millrace_net::client::registry::escape;
 use serde_json::{Value, json};
@@ -22,6 +22,7 @@ pub struct Submit {
     #[command(flatten)]
     address: Address,
     /// Subject, such as orders-value for the values of the topic orders
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
     subject: String,
     /// File with the schema
     file: PathBuf,
@@ -65,6 +66,10 @@ impl Submit {
             result => result?,
         };
         let is_compatible = result["is_compatible"] == true;
+        let versions = format!("/subjects/{}/versions", escape(subject));
+        if is_compatible && registry.find(&versions)?.is_none() {
+            millrace_engine::notice!("millrace: the subject {subject:?} has no version yet");
+        }
         let problems = items(&result["messages"]);
         let printed = match (self.json, is_compatible) {
             (true, _) => {
