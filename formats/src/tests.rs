@@ -37,6 +37,14 @@ fn assert_round_trip(source: &Source, line: &str) -> Vec<u8> {
 }
 
 #[test]
+fn an_avro_namespace_may_have_a_hyphen_and_a_name_may_not() {
+    let named =
+        |name| Source::new("AVRO", &json!({"type": "fixed", "name": name, "size": 1}).to_string());
+    assert!(named("my-db.public.Key").validate().is_ok());
+    assert!(named("db.my-key").validate().is_err());
+}
+
+#[test]
 fn an_avro_schema_keeps_its_identity_in_every_spelling() {
     let plain = r#"{"type":"record","name":"a.R","fields":[{"name":"x","type":"int"}]}"#;
     let other = "\u{feff}{\"namespace\": \"a\",\r\n\"name\":\"R\",\"type\":\"record\",\r\n\

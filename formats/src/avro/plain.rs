@@ -34,10 +34,11 @@ impl Writer<'_> {
         let (model, is_real) = (self.model, self.names == Names::Real);
         let node = model.node(id);
         // Each name has a namespace, so that none inherits one.
-        let name = match is_real && model.is_own(id) {
-            true if node.name.contains('.') => node.name.clone(),
-            true => format!("_.{}", node.name),
-            false => format!("_.{}", numbered(id)),
+        let name = match (is_real && model.is_own(id), node.name.rsplit_once('.')) {
+            // Hyphens are against the specification, but Debezium writes them and Java takes them.
+            (true, Some((space, simple))) => format!("{}.{simple}", space.replace('-', "_")),
+            (true, None) => format!("_.{}", node.name),
+            (false, _) => format!("_.{}", numbered(id)),
         };
         if node.is_named() && !self.defined.insert(id) {
             return name.into();

@@ -5,6 +5,9 @@ use std::time::Duration;
 /// The bytes of a stored schema, as a JSON string.
 pub(crate) const SCHEMA_BYTES: usize = 1_000_000;
 
+/// The segments and the parameters of a URL together.
+pub(crate) const REGISTRY_URL_PARTS: usize = 64;
+
 /// The bytes of a subject's name.
 pub(crate) const SUBJECT_BYTES: usize = 1_024;
 

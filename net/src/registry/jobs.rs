@@ -23,7 +23,21 @@ use crate::limits::{SCHEMA_REFERENCE_BYTES, SCHEMA_REFERENCES};
 pub(super) struct Document {
     pub(super) schema: Arc<Schema>,
     /// Each comes after those that it refers to.
-    imports: Arc<[(String, Arc<Schema>)]>,
+    imports: Arc<[Import]>,
+}
+
+/// A resolved reference. It borrows its name, because a request can hold it for many versions.
+#[derive(Debug)]
+struct Import {
+    referrer: Arc<Schema>,
+    index: usize,
+    schema: Arc<Schema>,
+}
+
+impl Import {
+    fn name(&self) -> &str {
+        &self.referrer.references()[self.index].name
+    }
 }
 
 impl Document {
@@ -44,13 +58,14 @@ impl Document {
     }
 
     fn encode(&self) -> Value {
-        let import = |it: &(String, Arc<Schema>)| json!({ "name": it.0, "text": it.1.text() });
+        let import = |it: &Import| json!({ "name": it.name(), "text": it.schema.text() });
         let imports = Vec::from_iter(self.imports.iter().map(import));
         json!({ "type": self.schema.kind(), "text": self.schema.text(), "imports": imports })
     }
 
     fn digest(&self) -> Digest {
-        let imports = self.imports.iter().flat_map(|it| [it.0.as_bytes(), it.1.text_digest()]);
+        let imports =
+            self.imports.iter().flat_map(|it| [it.name().as_bytes(), it.schema.text_digest()]);
         digest(imports.chain([&self.schema.text_digest()[..]]))
     }
 }
@@ -58,24 +73,24 @@ impl Document {
 struct Walk<'a> {
     store: &'a Store,
     seen: BTreeSet<(String, Place)>,
-    imports: Vec<(String, Arc<Schema>)>,
+    imports: Vec<Import>,
     bytes: usize,
 }
 
 impl Walk<'_> {
-    fn visit(&mut self, subject: &str, schema: &Schema) -> Result<(), Error> {
-        for reference in schema.references() {
+    fn visit(&mut self, subject: &str, schema: &Arc<Schema>) -> Result<(), Error> {
+        for (index, reference) in schema.references().iter().enumerate() {
             let place = target_of(subject, reference);
             if !self.seen.insert((reference.name.clone(), place.clone())) {
                 continue;
             }
             let found = &self.store.version(&place).ok_or_else(|| missing(&place))?.schema;
-            self.bytes += found.text().len();
+            self.bytes += found.text().len() + reference.name.len();
             if self.seen.len() > SCHEMA_REFERENCES || self.bytes > SCHEMA_REFERENCE_BYTES {
                 return Err(too_many_references());
             }
             self.visit(&place.0, found)?;
-            self.imports.push((reference.name.clone(), found.clone()));
+            self.imports.push(Import { referrer: schema.clone(), index, schema: found.clone() });
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use super::{
     jobs::too_many_references,
     schema::{AVRO, Digest, Reference, Schema, TYPES, digest},
 };
-use crate::limits::SCHEMA_REFERENCES;
+use crate::limits::{REGISTRY_URL_PARTS, SCHEMA_REFERENCES};
 
 /// Metadata or a rule set, of which only the presence matters.
 type Unsupported = Option<BTreeMap<String, Option<IgnoredAny>>>;
@@ -92,8 +92,12 @@ impl Request {
     pub(super) fn parse(method: &str, target: &str, bytes: &[u8]) -> Result<Self> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         // The path is split first, because a subject may contain a slash.
-        let path =
-            path.split('/').filter(|it| !it.is_empty()).map(decode).collect::<Result<_>>()?;
+        let segments = path.split('/').filter(|it| !it.is_empty());
+        if segments.clone().chain(query.split('&')).nth(REGISTRY_URL_PARTS).is_some() {
+            let message = format!("A URL can have {REGISTRY_URL_PARTS} segments and parameters.");
+            return Err(Error::new(400, message));
+        }
+        let path = segments.map(decode).collect::<Result<_>>()?;
         let pair = |text: &str| {
             let text = text.replace('+', " ");
             let (name, value) = text.split_once('=').unwrap_or((&text, ""));

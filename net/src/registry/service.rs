@@ -60,7 +60,8 @@ impl Service {
     pub(super) async fn respond(&self, caller: &Caller, request: &Request) -> Result<String> {
         let evidence = Evidence::default();
         let obstacle = "The registry is busy.".to_owned();
-        let mut attempt = Attempt { service: self, caller, request, evidence, obstacle };
+        let mut attempt =
+            Attempt { service: self, caller, request, evidence, obstacle, deleted: None };
         let result = time::timeout(REGISTRY_TIMEOUT, attempt.run()).await.unwrap_or_else(|_| {
             let (obstacle, seconds) = (attempt.obstacle, REGISTRY_TIMEOUT.as_secs());
             let message = format!("The request has timed out after {seconds} s. {obstacle}");
@@ -105,6 +106,8 @@ struct Attempt<'a> {
     evidence: Evidence,
     /// Why it has last had to try again.
     obstacle: String,
+    /// See [`Call::deleted`].
+    deleted: Option<i32>,
 }
 
 impl Attempt<'_> {
@@ -133,7 +136,9 @@ impl Attempt<'_> {
         let Self { service, caller, request, evidence, .. } = self;
         service.topic.view(|view| {
             let (store, gap, bytes_max) = (view.store, view.gap(), view.bytes_max);
-            (Call { store, gap, bytes_max, caller, request, evidence }.decide(), view.position)
+            let call =
+                Call { store, gap, bytes_max, caller, request, evidence, deleted: self.deleted };
+            (call.decide(), view.position)
         })
     }
 
@@ -194,6 +199,7 @@ impl Attempt<'_> {
                 }
                 Err(TopicFailure::Transient(why)) => {
                     self.obstacle = format!("{why} The change may still be stored.");
+                    self.deleted = answer.deletes;
                     possibly_stored = Some(answer);
                 }
                 Err(failure) => return Err(Error::from(failure).into()),

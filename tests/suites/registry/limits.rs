@@ -30,6 +30,7 @@ fn a_schema_beyond_a_limit_is_refused_and_the_next_is_taken() {
     registry.assert_refuses(REGISTER, &many, 42201, "1000");
     let long = format!("POST /subjects/{}/versions", "s".repeat(1_025));
     registry.assert_refuses(&long, &record_of(&["a"]), 42208, "1024");
+    registry.assert_refuses(&format!("GET /subjects?{}", "a&".repeat(64)), NONE, 400, "64");
     assert_eq!(registry.register("s", &protobuf("message M {}")), 2);
 }
 

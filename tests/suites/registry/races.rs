@@ -13,6 +13,7 @@ use std::{
 use millrace_tests::{
     cluster::{Cluster, eventually},
     mirror::read_topic,
+    suspend::Suspended,
 };
 
 use super::*;
@@ -97,5 +98,33 @@ fn no_id_means_two_schemas_and_every_node_knows_all() {
             assert!(found.to_string().contains(field), "{id} is {field}, not {found}");
         }
         registry.assert_refuses(&format!("GET /schemas/ids/{doomed}"), NONE, 40403, "");
+    }
+}
+
+#[test]
+fn a_deletion_that_the_node_repeats_deletes_one_version() {
+    let (mut cluster, registries) = Registry::start_cluster(&[]);
+    for field in ["a", "b", "c"] {
+        registries[0].register("s", &record_of(&[field]));
+    }
+    let leader = cluster.wait_for_isr("_schemas", &[1, 2, 3]).leader;
+    let registry = &registries[usize::try_from(leader - 1).expect("a node")];
+    registry.get("/subjects");
+    let followers = [1, 2, 3].into_iter().filter(|it| *it != leader);
+    let paused = Vec::from_iter(
+        followers.map(|it| Suspended::new(cluster.node(it).pid()).expect("it runs")),
+    );
+    let response = thread::scope(|scope| {
+        scope.spawn(|| {
+            // The first append times out meanwhile, and is committed afterwards.
+            thread::sleep(Duration::from_secs(4));
+            drop(paused);
+        });
+        registry.attempt("DELETE /subjects/s/versions/latest", NONE)
+    });
+    let left = registry.get("/subjects/s/versions");
+    match response {
+        Some(response) => assert_eq!((response, left), ((200, json!(3)), json!([1, 2]))),
+        None => assert!(left[1] == 2, "{left}"),
     }
 }

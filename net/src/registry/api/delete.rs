@@ -19,6 +19,7 @@ impl Call<'_> {
     pub(super) fn delete_version(&self, subject: &str, text: &str) -> Decision {
         self.caller.require(Delete, subject)?;
         let is_permanent = self.request.flag("permanent");
+        let text = &self.deleted.map_or_else(|| text.to_owned(), |it| it.to_string());
         let with_deleted = is_permanent || parse_version(text)?.is_some();
         let (number, version) = self.named_version(subject, text, with_deleted)?;
         let what = format!("Version {number} of subject '{subject}'");
@@ -28,17 +29,20 @@ impl Call<'_> {
             true => self.erase(subject, &[number].into()),
             false => vec![version.record(subject, number, true)],
         };
-        Ok(Answer::after(records, &number.into()))
+        Ok(Answer { deletes: Some(number), ..Answer::after(records, &number.into()) })
     }
 
     pub(super) fn delete_subject(&self, subject: &str) -> Decision {
         self.caller.require(Delete, subject)?;
         let is_permanent = self.request.flag("permanent");
-        let last = self.versions(subject, true).next_back();
-        let (last, _) = last.ok_or_else(|| Error::no_subject(subject))?;
-        let is_deleted = self.versions(subject, false).next().is_none();
+        let meant = |with_deleted| {
+            let all = self.versions(subject, with_deleted).map(|it| it.0);
+            all.filter(|number| self.deleted.is_none_or(|it| *number <= it))
+        };
+        let last = meant(true).next_back().ok_or_else(|| Error::no_subject(subject))?;
+        let is_deleted = meant(false).next().is_none();
         check_order(&format!("Subject '{subject}'"), is_deleted, is_permanent, SUBJECT_CODES)?;
-        let numbers = self.versions(subject, is_permanent).map(|it| it.0).collect();
+        let numbers = meant(is_permanent).collect();
         self.check_deletion(subject, &numbers, is_permanent)?;
         let mut records = self.store.tombstones_of_cleared(subject);
         if is_permanent {
@@ -53,7 +57,7 @@ impl Call<'_> {
                 records.extend(self.store.tombstones(&Key::Setting(setting, Some(subject.into()))));
             }
         }
-        Ok(Answer::after(records, &json!(numbers)))
+        Ok(Answer { deletes: Some(last), ..Answer::after(records, &json!(numbers)) })
     }
 
     /// The highest ID is saved, because its only record may be among these.

@@ -35,8 +35,12 @@ impl Call<'_> {
             return Ok(same_text.map(|it| it.0));
         }
         let identified = self.evidence.of(Task::Identify, wanted)?;
+        // A schema such as "string" has no names, and is not equal to any record.
+        let has_fields = |it: &Schema| it.text().contains("\"fields\"");
+        let is_bare = identified.words.is_empty() && !has_fields(&wanted.schema);
         candidates.retain(|(_, it)| match it.identity() {
             Some(identity) => *identity == identified.identity,
+            None if is_bare && has_fields(it) => false,
             None => may_contain(it.text(), &identified.words),
         });
         let unknown = candidates.iter().filter(|it| it.1.identity().is_none());

@@ -28,11 +28,13 @@ use crate::limits::SUBJECT_BYTES;
 pub(super) struct Answer {
     pub(super) body: String,
     pub(super) records: Vec<Record>,
+    /// The highest version that it deletes.
+    pub(super) deletes: Option<i32>,
 }
 
 impl Answer {
     fn after(records: Vec<Record>, body: &Value) -> Self {
-        Self { body: body.to_string(), records }
+        Self { body: body.to_string(), records, deletes: None }
     }
 }
 
@@ -61,6 +63,9 @@ pub(super) struct Call<'a> {
     pub(super) caller: &'a Caller,
     pub(super) request: &'a Request,
     pub(super) evidence: &'a Evidence,
+    /// The highest version that an attempt with an unknown outcome has deleted. Another attempt
+    /// must not choose other versions.
+    pub(super) deleted: Option<i32>,
 }
 
 /// Whether the node must read the topic before it decides `request`. A known ID never changes its

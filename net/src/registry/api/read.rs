@@ -204,5 +204,5 @@ impl Call<'_> {
 
 /// A response that is only the text of a schema.
 fn bare(text: &str) -> Answer {
-    Answer { body: text.to_owned(), records: Vec::new() }
+    Answer { body: text.to_owned(), records: Vec::new(), deletes: None }
 }
