@@ -518,7 +518,7 @@ fn tiered_topics_keep_their_history_and_leave_no_orphan() {
 /// Only forms the cluster and repeats one fault for a few seconds. It skips the recovery.
 fn run_briefly(mut world: World, fault: TierFault) -> Result<u64, String> {
     notice::set_level(if is_verbose() { Level::Info } else { Level::Fatal });
-    let faulty_ms = if matches!(fault, TierFault::StaleUploader) { 3_000 } else { 1_500 };
+    let faulty_ms = if matches!(fault, TierFault::StaleUploader) { 9_000 } else { 1_500 };
     world.suffer(&[Fault::Tier(fault)], faulty_ms).map(|()| 0)
 }
 
