@@ -101,6 +101,8 @@ impl<E: Env> Shard<E> {
                 Ok(true) => {
                     reported.remove(&partition.id);
                     further = true;
+                    // What was appended meanwhile may now be most of the log.
+                    partition.note_growth();
                 }
                 Err(error) if reported.insert(partition.id) => {
                     crate::notice!(
@@ -121,6 +123,7 @@ impl<E: Env> Shard<E> {
             settings::refresh(&self.inner.context, partition.id.topic, &partition.log());
             let dirt = partition.log().dirty_ratio(partition.log().guarded_wall_ms());
             partition.visit_from(Round::Compaction, partition.log().compaction_due_ms());
+            partition.note_growth();
             Some((partition, dirt?))
         };
         let (mut dirty, due) = (Vec::new(), self.inner.partitions.begin_round(Round::Compaction));

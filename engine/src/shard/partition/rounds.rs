@@ -137,7 +137,7 @@ impl<E: Env> Partition<E> {
     }
 
     /// Tells the cleaner if this is a coordinator's log that is due for an early roll.
-    pub(super) fn note_growth(&self) {
+    pub(in crate::shard) fn note_growth(&self) {
         if self.is_of_coordinator && self.log().is_due_for_early_roll() {
             let rounds = self.table.rounds();
             rounds.outgrown.borrow_mut().insert(self.id);
