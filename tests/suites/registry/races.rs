@@ -109,7 +109,7 @@ fn a_deletion_that_the_node_repeats_deletes_one_version() {
     }
     let leader = cluster.wait_for_isr("_schemas", &[1, 2, 3]).leader;
     let registry = &registries[usize::try_from(leader - 1).expect("a node")];
-    registry.get("/subjects");
+    assert_eq!(registry.get("/subjects"), json!(["s"]));
     let followers = [1, 2, 3].into_iter().filter(|it| *it != leader);
     let paused = Vec::from_iter(
         followers.map(|it| Suspended::new(cluster.node(it).pid()).expect("it runs")),
