@@ -15,6 +15,11 @@ pub fn iso(since: Duration) -> String {
     format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
 }
 
+/// The same with milliseconds, `2026-01-31T12:30:05.250Z`.
+pub fn iso_with_ms(since: Duration) -> String {
+    format!("{}.{:03}Z", iso(since).trim_end_matches('Z'), since.subsec_millis())
+}
+
 /// Year, month, day; hour, minute, second.
 fn fields(since: Duration) -> ([u64; 3], [u64; 3]) {
     let seconds = since.as_secs();

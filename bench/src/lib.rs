@@ -40,5 +40,6 @@ mod settings;
 pub mod spread;
 mod tally;
 pub mod target;
+pub mod templates;
 mod topic;
 mod transactions;

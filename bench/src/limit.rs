@@ -17,8 +17,8 @@ use crate::{
 };
 
 const FIGURES: &str = "expected a percentile such as p95 or p99.9, mean or max, which may follow \
-    end-to-end. or commit., or else rate, lost, duplicated, reordered, failed or gap, or the \
-    figure of an event, such as bulk-load.p99";
+    end-to-end., reply. or commit., or else rate, lost, duplicated, reordered, failed, gap, \
+    unanswered, repeated or lag, or the figure of an event, such as bulk-load.p99";
 
 const NO_CONSUMER: &str = "no consumer reads during this load; add --consumers 1";
 
@@ -62,6 +62,7 @@ pub struct Latencies<'l> {
     pub ack: &'l Distribution,
     pub end_to_end: Option<Distribution>,
     pub commit: Option<Distribution>,
+    pub reply: Option<Distribution>,
 }
 
 #[derive(Clone, Copy)]
@@ -75,6 +76,14 @@ enum Figure {
     /// The longest time without acknowledgements in any fault.
     Gap,
     Event(OfEvent),
+    Reply(Statistic),
+    /// A count of replies, or its percentage of the records.
+    Replies {
+        of: fn(&TargetFigures) -> Option<u64>,
+        is_share: bool,
+    },
+    LagRecords,
+    LagTime,
 }
 
 /// A bound on one figure: a lower one for the rate, and an upper one for all others.
@@ -91,6 +100,10 @@ fn figure(name: &str) -> Option<Figure> {
     Some(match (name, name.split_once('.')) {
         ("rate", _) => Figure::Rate,
         ("gap", _) => Figure::Gap,
+        ("lag", _) => Figure::LagRecords,
+        ("unanswered", _) => Figure::Replies { of: |it| it.unanswered_records, is_share: false },
+        ("repeated", _) => Figure::Replies { of: |it| it.repeated_replies, is_share: false },
+        (_, Some(("reply", rest))) => Figure::Reply(statistic(rest)?),
         ("lost", _) => Figure::Count(|it| it.checked(it.delivery.lost)),
         ("duplicated", _) => Figure::Count(|it| it.checked(it.delivery.duplicated)),
         ("reordered", _) => Figure::Count(|it| it.checked(it.delivery.reordered)),
@@ -137,7 +150,22 @@ impl<'t> Limit<'t> {
                 (Rate::parse(value).map(|it| it.records(1)), ["=", ">=", ">"])
             }
             Figure::Event(it) if it.is_rate() => (it.parse_rate(value), ["=", ">=", ">"]),
-            Figure::Count(_) => (quantity::count(value).map(|it| it as f64), ["=", "<=", "<"]),
+            Figure::Replies { of, .. } if value.trim_end().ends_with('%') => {
+                figure = Figure::Replies { of, is_share: true };
+                let percent = value.trim_end().trim_end_matches('%').trim().parse();
+                (percent.map_err(|_| "expected a share such as 0.1%".to_owned()), ["=", "<=", "<"])
+            }
+            Figure::LagRecords if value.trim_end().ends_with('s') => {
+                figure = Figure::LagTime;
+                (microseconds(value.trim()), ["=", "<=", "<"])
+            }
+            // It could mean minutes or millions.
+            Figure::LagRecords if value.trim_end().ends_with('m') => {
+                return Err(refusal(text, "expected records or a time, such as 5000 or 60s"));
+            }
+            Figure::Count(_) | Figure::Replies { .. } | Figure::LagRecords => {
+                (quantity::count(value).map(|it| it as f64), ["=", "<=", "<"])
+            }
             _ => (microseconds(value.trim()), ["=", "<=", "<"]),
         };
         let bound = bound.map_err(|expected| refusal(text, &expected))?;
@@ -156,6 +184,17 @@ impl<'t> Limit<'t> {
     /// Fails if `scenario` does not measure the figure.
     pub fn check_against(&self, scenario: &Workload) -> Result<()> {
         let cause = match self.figure {
+            Figure::Reply(_) | Figure::Replies { .. } if scenario.reply_topic.is_empty() => {
+                "this load has no replies; add --reply-topic"
+            }
+            Figure::LagRecords | Figure::LagTime if scenario.watch_group.is_empty() => {
+                "this load watches no group; add --watch-group"
+            }
+            Figure::EndToEnd(_) | Figure::Count(_)
+                if scenario.has_own_records() && !self.name.eq_ignore_ascii_case("failed") =>
+            {
+                "this load's records are not read back; use reply.p99, unanswered or repeated"
+            }
             Figure::EndToEnd(_) if scenario.consumers == 0 || scenario.has_backlog() => NO_CONSUMER,
             Figure::Event(it) if !it.is_in(scenario) => "this load has no such event",
             Figure::Event(it) if it.needs_consumers() && scenario.consumers == 0 => NO_CONSUMER,
@@ -178,6 +217,16 @@ impl<'t> Limit<'t> {
             Figure::ByteRate => (Some(target.throughput_bytes_per_s), units::bytes_per_s),
             Figure::Count(of) => (of(target), units::whole),
             Figure::Event(it) => (it.measured(target), it.format()),
+            Figure::Reply(it) => (it.of(latencies.reply.as_ref()), units::duration),
+            Figure::Replies { of, is_share: false } => {
+                (of(target).map(|it| it as f64), units::whole)
+            }
+            Figure::Replies { of, is_share: true } => {
+                let percent = |count| count as f64 * 100.0 / target.delivery.sent.max(1) as f64;
+                (of(target).map(percent), |it| format!("{it:.3} %"))
+            }
+            Figure::LagRecords => (target.lag_max_records.map(|it| it as f64), units::whole),
+            Figure::LagTime => (target.lag_max_s.map(|it| it * 1e6), units::duration),
             Figure::Gap => {
                 let gaps =
                     target.faults.iter().map(|it| it.longest_gap.map_or(0.0, |it| it.length_us));
@@ -223,7 +272,7 @@ mod tests {
         };
         let mut ack = Distribution::new();
         (0..1_000).for_each(|n| ack.record(std::time::Duration::from_micros(1 + n / 970)));
-        let latencies = Latencies { ack: &ack, end_to_end: None, commit: None };
+        let latencies = Latencies { ack: &ack, end_to_end: None, commit: None, reply: None };
         let holds = |text| Limit::parse(text).expect(text).judge(&target, &latencies).holds;
         assert_eq!(
             ["p99=2us", "p95=1us", "rate=1MB/s", "P99 < 2 ms", "rate=1k", "rate>999", "lost=0"]

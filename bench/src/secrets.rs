@@ -107,6 +107,9 @@ impl RunFigures {
     /// the settings and error messages of clients and brokers.
     pub fn hide_secrets(&mut self) {
         let manifest = &mut self.manifest;
+        if Workload::parse("", &manifest.scenario_toml).is_ok_and(|it| it.has_own_records()) {
+            hide_records_in(&mut manifest.command);
+        }
         let values = hide_in_scenario(&mut manifest.scenario_toml);
         hide_tool_options(&mut manifest.command);
         for word in manifest.command.iter_mut().chain(&mut manifest.lineup.prometheus) {
@@ -150,6 +153,29 @@ fn hide_tool_options(command: &mut [String]) {
     }
 }
 
+/// A header of the user's own records, without its value.
+fn hidden_header(header: &str) -> String {
+    format!("{}={HIDDEN}", header.split('=').next().unwrap_or_default())
+}
+
+/// Hides the templates and the values of the headers in a command line.
+fn hide_records_in(command: &mut [String]) {
+    let hide = |flag: &str, value: &str| match flag {
+        "--key-template" | "--value-template" => Some(HIDDEN.to_owned()),
+        "--header" => Some(hidden_header(value)),
+        _ => None,
+    };
+    let mut previous = String::new();
+    for word in command {
+        let joined =
+            word.split_once('=').and_then(|it| Some(format!("{}={}", it.0, hide(it.0, it.1)?)));
+        if let Some(shown) = hide(&previous, word).or(joined) {
+            *word = shown;
+        }
+        previous.clone_from(word);
+    }
+}
+
 /// Hides the secrets of a scenario's TOML, and returns their values.
 pub(crate) fn hide_in_scenario(toml: &mut String) -> Vec<String> {
     let Ok(mut scenario) = Workload::parse("", toml) else {
@@ -163,7 +189,15 @@ pub(crate) fn hide_in_scenario(toml: &mut String) -> Vec<String> {
             values.extend(given.split_once('=').map(|(_, value)| value.to_owned()));
         }
     }
-    if !values.is_empty() {
+    if scenario.has_own_records() {
+        scenario.header.iter_mut().for_each(|it| *it = hidden_header(it));
+        for template in [&mut scenario.key_template, &mut scenario.value_template] {
+            if !template.is_empty() {
+                HIDDEN.clone_into(template);
+            }
+        }
+    }
+    if !values.is_empty() || scenario.has_own_records() {
         *toml = scenario.to_toml();
     }
     values.retain(|value| !value.is_empty());

@@ -8,8 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millrace_engine::text::escape_controls;
 use millrace_net::client::{
-    admin::{Admin, ConfigEntry, ConfigSource, NewTopic, OffsetSpec, Resource},
+    admin::{Admin, ConfigEntry, ConfigSource, NewTopic, OffsetSpec, Operation, Resource},
     cluster::{PartitionInfo, TopicInfo},
     error::{ClientError, Kind, Result},
 };
@@ -88,6 +89,29 @@ impl Topic {
 pub fn names(prefix: &str, count: u32) -> Vec<String> {
     let name = |number| if count == 1 { prefix.to_owned() } else { format!("{prefix}-{number}") };
     (0..count).map(name).collect()
+}
+
+/// The partitions of a topic that an application uses, and that `flag` names.
+pub fn existing_partitions(admin: &mut Admin, flag: &str, name: &str) -> Result<Vec<i32>> {
+    let what = format!("{flag}: topic {}", escape_controls(name));
+    let topic = admin.metadata(Some(&[name]))?.topics.remove(name);
+    match topic.as_ref().and_then(TopicInfo::failure) {
+        Some(error) if error.is_unknown_topic() => Err(ClientError::invalid(format!(
+            "{what} does not exist; check its name, or create it and start the application first"
+        ))),
+        Some(error) if !error.is_retriable() => Err(error.during(&what)),
+        _ => Ok(partitions(admin, name)?.iter().map(|it| it.partition).collect()),
+    }
+}
+
+/// Fails if the topic that `flag` names may not be read.
+pub fn require_read(admin: &mut Admin, flag: &str, name: &str) -> Result<()> {
+    if admin.permissions(&[name])?.1.into_iter().any(|it| it.1.lacks(Operation::Read)) {
+        return Err(ClientError::invalid(format!(
+            "{flag}: you lack Read on topic {name} (TOPIC_AUTHORIZATION_FAILED); ask for that ACL"
+        )));
+    }
+    Ok(())
 }
 
 /// Each of these `partitions` with its offset `spec`, in one request for each leader.

@@ -5,6 +5,7 @@
 //! the stack or run for long, so a broker runs it only in a child process: see [`serve`].
 
 mod avro;
+mod invention;
 mod json_schema;
 mod json_text;
 mod protobuf;
@@ -160,6 +161,17 @@ impl Codec {
                 let text = str::from_utf8(record).map_err(|_| "the record is not UTF-8")?;
                 json_text::check(text).map(|()| json_text::minify(text))
             }
+        }
+    }
+
+    /// A valid record as JSON for [`Codec::encode`], made from the numbers of `random`.
+    pub fn invent(&self, random: &mut dyn FnMut() -> u64) -> Result<String> {
+        let dice = &mut invention::Dice::new(random);
+        match &self.0 {
+            Codecs::Avro(codec) => codec.invent(dice),
+            Codecs::Protobuf(codec) => codec.invent(dice),
+            Codecs::Json(codec) => codec.invent(dice),
+            Codecs::UncheckedJson => Err("this codec only reads".to_owned()),
         }
     }
 

@@ -193,3 +193,72 @@ fn a_schema_cannot_refer_to_a_file() {
     json_schema(&json!({"$ref": format!("file://{file}")})).validate().expect_err("no such file");
     proto(&format!("import \"{file}\";")).validate().expect_err("no such file");
 }
+
+/// Fifty invented records, each of which is encoded and decoded again.
+fn invented(source: &Source) -> super::Result<Vec<Value>> {
+    let codec = Codec::for_writing(source, None)?;
+    let mut state = 1_u64;
+    let mut random = || {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        state.rotate_right(32)
+    };
+    let mut record = || {
+        let json = codec.decode(&codec.encode(&codec.invent(&mut random)?)?)?;
+        Ok(serde_json::from_str(&json).expect("JSON"))
+    };
+    (0..50).map(|_| record()).collect()
+}
+
+#[test]
+fn invented_avro_and_protobuf_records_are_valid_and_end() {
+    let decimal = |precision| json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": 2});
+    let kinds = [
+        json!(["null", "R"]),
+        json!({"type": "map", "values": {"type": "array", "items": "R"}}),
+        json!({"type": "int", "logicalType": "date"}),
+        json!({"type": "long", "logicalType": "timestamp-micros"}),
+        json!({"type": "fixed", "name": "F", "size": 3}),
+        json!(["float", "bytes", "boolean"]),
+        decimal(2),
+        decimal(3),
+    ];
+    let fields = (0..).zip(kinds).map(|(at, it)| json!({"name": format!("f{at}"), "type": it}));
+    let first = &invented(&avro(&fields.collect())).expect("records")[0];
+    assert!(first["f0"]["R"].is_object() && first["f3"].as_i64() > Some(1_700_000_000_000_000));
+    let endless = avro(&json!([{"name": "again", "type": "R"}]));
+    assert!(invented(&endless).is_err_and(|it| it.contains("never end")));
+
+    let known = ["any", "duration", "field_mask", "struct", "timestamp", "wrappers"];
+    let imports = known.map(|it| format!("import \"google/protobuf/{it}.proto\";")).concat();
+    let message = "message M { repeated M more = 1; map<int32, M> by = 2; E e = 3; bytes b = 4;
+        oneof o { float x = 5; string y = 6; } optional uint64 u = 7; google.protobuf.Any a = 8;
+        google.protobuf.Duration d = 9; google.protobuf.FieldMask f = 10;
+        map<string, google.protobuf.Value> v = 11; google.protobuf.Timestamp t = 12;
+        google.protobuf.StringValue s = 13; } enum E { UNSPECIFIED = 0; SET = 1; }";
+    for it in invented(&proto(&(imports + message))).expect("records") {
+        assert!(it["e"] == "SET" && it["t"].is_string() && it["x"].is_null() != it["y"].is_null());
+    }
+}
+
+#[test]
+fn invented_json_records_keep_the_constraints_of_their_schema() {
+    let properties = json!({
+        "sku": {"type": "string", "pattern": "^[A-Z]{3}-\\d{4}(-\\w+)?$"},
+        "code": {"type": "string", "minLength": 2, "maxLength": 2},
+        "at": {"type": "string", "format": "date-time"},
+        "mail": {"type": ["null", "string"], "format": "email"},
+        "price": {"type": "number", "exclusiveMinimum": 0, "multipleOf": 0.01},
+        "share": {"type": "number", "exclusiveMinimum": 0, "exclusiveMaximum": 1},
+        "debt": {"allOf": [{"type": "integer", "maximum": -5}, {"multipleOf": 7}]},
+        "kind": {"oneOf": [{"const": 1}, {"enum": ["a", "b"]}]},
+        "pair": {"type": "array", "items": [{"type": "boolean"}, {"type": "integer"}]},
+        "tags": {"type": "array", "minItems": 3, "uniqueItems": true, "items": {"type": "string"}},
+        "next": {"$ref": "#"},
+    });
+    let schema = json!({"type": "object", "properties": properties, "required": ["sku"], "additionalProperties": false});
+    for record in invented(&json_schema(&schema)).expect("records") {
+        assert_eq!(record.as_object().map(|it| it.len()), Some(11), "{record}");
+    }
+    let impossible = json_schema(&json!({"type": "string", "not": {"type": "string"}}));
+    assert!(invented(&impossible).is_err_and(|it| it.contains("no valid record")));
+}

@@ -14,6 +14,7 @@ pub mod conn;
 mod counting;
 pub mod handler;
 pub mod limits;
+pub mod metrics_page;
 mod monitor;
 mod peer;
 pub mod recorder;

@@ -6,10 +6,7 @@ use super::interval;
 use crate::{
     bootstrap,
     report::units,
-    result::{
-        BacklogFigure, Delivery, Estimate, FaultFigures, FaultKind, RepetitionFigures,
-        TargetFigures,
-    },
+    result::{BacklogFigure, Estimate, FaultFigures, FaultKind, RepetitionFigures, TargetFigures},
     spread::Spread,
 };
 
@@ -127,8 +124,32 @@ const BACKLOG_FIGURES: [Figure; 2] = [
     },
 ];
 
-/// What is also compared if both runs have transactions or faults.
-const FURTHER_FIGURES: [Figure; 6] = [
+/// What is also compared if both runs have an application, transactions or faults.
+const FURTHER_FIGURES: [Figure; 9] = [
+    Figure {
+        name: "reply p50",
+        key: "reply_p50_us",
+        more_is_worse: true,
+        whole: |it| it.reply_latency_us.as_ref()?.p50,
+        each: |target| each(target, |it| it.reply_p50_us),
+        format: units::duration,
+    },
+    Figure {
+        name: "reply p99",
+        key: "reply_p99_us",
+        more_is_worse: true,
+        whole: |it| it.reply_latency_us.as_ref()?.p99,
+        each: |target| each(target, |it| it.reply_p99_us),
+        format: units::duration,
+    },
+    Figure {
+        name: "greatest lag",
+        key: "",
+        more_is_worse: true,
+        whole: |it| Some(it.lag_max_s? * 1e6),
+        each: |_| Vec::new(),
+        format: units::duration,
+    },
     Figure {
         name: "commits/s",
         key: "commits_per_s",
@@ -192,8 +213,11 @@ pub(super) fn delivery(
     after: &TargetFigures,
     threshold: f64,
 ) -> Vec<Change> {
-    let counts = |it: Delivery| {
+    let counts = |target: &TargetFigures| {
+        let it = target.delivery;
         [
+            ("unanswered", target.unanswered_records.unwrap_or(0)),
+            ("repeated replies", target.repeated_replies.unwrap_or(0)),
             ("lost", it.lost),
             ("duplicated", it.duplicated),
             ("reordered", it.reordered),
@@ -219,7 +243,7 @@ pub(super) fn delivery(
             format: units::whole,
         })
     };
-    counts(before.delivery).into_iter().zip(counts(after.delivery)).filter_map(change).collect()
+    counts(before).into_iter().zip(counts(after)).filter_map(change).collect()
 }
 
 fn each(target: &TargetFigures, pick: fn(&RepetitionFigures) -> Option<f64>) -> Vec<Option<f64>> {

@@ -234,7 +234,7 @@ fn skewed_keys(keys: u64, skew: f64, random: &mut Random) -> Vec<u64> {
 }
 
 /// A header's name and value.
-type Header<'h> = (&'h [u8], Option<&'h [u8]>);
+pub type Header<'h> = (&'h [u8], Option<&'h [u8]>);
 
 /// Makes the records of one native producer.
 pub struct Stamper {

@@ -1,8 +1,8 @@
-//! Values that the user supplies: the records of a file, or the newest ones of a topic.
+//! Values that the user supplies: the records of a file, the newest ones of a topic, or templates.
 //!
 //! Invariant: no error, notice or result quotes a value.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use millrace_engine::text::{escape_controls, has_extension};
 use millrace_net::client::error::{ClientError, Result};
@@ -18,6 +18,7 @@ use crate::{
     scenario::{Overrides, Workload},
     security,
     target::nodes_of,
+    templates::{Schemas, Templates},
 };
 
 /// The most bytes of values that are kept of one source.
@@ -26,10 +27,20 @@ const BYTES_MAX: usize = 16 << 20;
 /// With fewer bytes than this, a large batch holds the same value several times.
 const BYTES_FOR_COMPRESSION: usize = 1 << 20;
 
+/// The payload file, the payload topic, the value template and the schema of a load.
+type Source = [String; 4];
+
+fn source(it: &Workload) -> Source {
+    [&it.payload_file, &it.payload_topic, &it.value_template, &it.schema].map(Clone::clone)
+}
+
 /// The values of each file and topic of a run. Each is read once, so a file may be a pipe.
 #[derive(Default)]
 pub struct Samples {
-    sources: BTreeMap<(String, String), Vec<Vec<u8>>>,
+    sources: BTreeMap<Source, Vec<Vec<u8>>>,
+    /// By all the settings that they are made from.
+    templates: BTreeMap<Vec<String>, Arc<Templates>>,
+    schemas: Option<Arc<dyn Schemas>>,
     notices: Vec<String>,
     /// That of the topic that was read last.
     shape: Option<Shape>,
@@ -41,11 +52,56 @@ impl Samples {
     /// # Errors
     /// With the file, the line and the cause.
     pub fn of_files(scenario: &Workload) -> Result<Self> {
-        let mut samples = Self::default();
-        for (_, point) in scenario.points()?.iter().filter(|it| !it.1.payload_file.is_empty()) {
-            samples.values(point, "")?;
+        Self::of_files_and_schemas(scenario, None)
+    }
+
+    /// As [`Samples::of_files`], with the registry that encodes records and decodes replies.
+    ///
+    /// # Errors
+    /// With the file or the schema, and the cause.
+    pub fn of_files_and_schemas(
+        scenario: &Workload,
+        schemas: Option<Arc<dyn Schemas>>,
+    ) -> Result<Self> {
+        let mut samples = Self { schemas, ..Self::default() };
+        for (_, point) in &scenario.points()? {
+            samples.templates(point)?;
+            if !point.payload_file.is_empty() || point.has_own_values() {
+                samples.values(point, "")?;
+            }
         }
         Ok(samples)
+    }
+
+    /// The templates of `scenario`, if it has records of its own.
+    pub(crate) fn templates(&mut self, scenario: &Workload) -> Result<Option<Arc<Templates>>> {
+        if !scenario.has_own_records() {
+            return Ok(None);
+        }
+        let Workload { key_template, key_schema, csv_file, message, reply_topic, .. } = scenario;
+        let texts = [key_template, key_schema, csv_file, message, reply_topic, &scenario.r#match];
+        let mut settings = Vec::from(source(scenario));
+        settings.extend(texts.into_iter().chain(&scenario.header).cloned());
+        settings.push(scenario.seed.to_string());
+        if !self.templates.contains_key(&settings) {
+            let templates = Templates::load(scenario, self.schemas.as_deref())?;
+            self.templates.insert(settings.clone(), Arc::new(templates));
+        }
+        Ok(self.templates.get(&settings).cloned())
+    }
+
+    pub(crate) fn schemas(&self) -> Option<Arc<dyn Schemas>> {
+        self.schemas.clone()
+    }
+
+    /// The first `count` records of `scenario` as lines for a terminal, if it has templates.
+    ///
+    /// # Errors
+    /// As [`Samples::of_files_and_schemas`].
+    pub fn preview(&mut self, scenario: &Workload, count: usize) -> Result<Vec<String>> {
+        let first = scenario.points()?.into_iter().next();
+        let templates = first.map(|it| self.templates(&it.1)).transpose()?.flatten();
+        templates.map_or(Ok(Vec::new()), |it| it.preview(count))
     }
 
     /// Reads the payload topic of `scenario`, and gives `scenario` the mean size of its samples.
@@ -109,17 +165,23 @@ impl Samples {
         if !scenario.has_samples() {
             return Ok(&[]);
         }
-        let key = (scenario.payload_file.clone(), scenario.payload_topic.clone());
+        let key = source(scenario);
+        if scenario.has_own_values()
+            && !self.sources.contains_key(&key)
+            && let Some(templates) = self.templates(scenario)?
+        {
+            self.sources.insert(key.clone(), templates.sample_values()?);
+        }
         if !self.sources.contains_key(&key) {
             let (source, mut values) = match &key {
-                (file, topic) if file.is_empty() => {
+                [file, topic, ..] if file.is_empty() => {
                     let source = escape_controls(&format!("--payload-topic {topic}")).into_owned();
                     let (values, shape) =
                         source_topic::read(scenario, servers).map_err(|it| it.during(&source))?;
                     self.shape = Some(shape);
                     (source, values)
                 }
-                (file, _) => (format!("--payload-file {}", escape_controls(file)), of_file(file)?),
+                [file, ..] => (format!("--payload-file {}", escape_controls(file)), of_file(file)?),
             };
             if values.iter().all(Vec::is_empty) {
                 return Err(ClientError::invalid(format!(
@@ -134,8 +196,7 @@ impl Samples {
 
     /// The mean length of the values of `scenario`, once they have been read.
     pub(crate) fn mean_bytes(&self, scenario: &Workload) -> Option<usize> {
-        let values =
-            self.sources.get(&(scenario.payload_file.clone(), scenario.payload_topic.clone()))?;
+        let values = self.sources.get(&source(scenario))?;
         values.iter().map(Vec::len).sum::<usize>().checked_div(values.len())
     }
 

@@ -1,7 +1,7 @@
 //! The top of a page: what was asked, and the answer.
 
 use super::{
-    advice, backlog, capacity, events, faults, floor, host,
+    advice, application, backlog, capacity, events, faults, floor, host,
     markup::{Element, element},
     sweep,
     target_view::{TargetView, durability},
@@ -17,6 +17,8 @@ pub fn heading(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
     loads.retain(|load| !load.is_empty());
     let (kicker, claim) = if events::are_present(views) {
         ("Event report", None)
+    } else if application::is_all(views) {
+        ("Application report", application::claim(views))
     } else if faults::are_present(views) {
         ("Fault report", faults::claim(views))
     } else if first.advice.is_some() {
@@ -69,6 +71,9 @@ const MISSES_SHOWN: usize = 6;
 pub fn title(run: &RunFigures) -> String {
     if let Some(advice) = &run.advice {
         return advice::question(advice);
+    }
+    if let Some(title) = application::title(run).filter(|_| run.scenario == "custom") {
+        return title;
     }
     let mut varied: Vec<String> =
         sweep::axes(run.targets.iter()).into_iter().map(|it| it.0).collect();
@@ -128,6 +133,7 @@ pub fn card(view: &TargetView<'_>) -> Element {
             format!("without acks after a {}", kind.name()),
             fault_facts(target, others),
         ),
+        None if target.has_application() => application::card(target),
         None if target.has_backlog() => {
             let rate = backlog::median(target, BacklogFigure::BytesPerS);
             (rate, "median read rate".to_owned(), backlog::facts(target))

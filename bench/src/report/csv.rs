@@ -14,6 +14,7 @@ pub fn render_csv(runs: &[RunFigures]) -> String {
     let views = TargetView::all(&runs);
     let faults = views.iter().map(|it| it.target.faults.len()).max().unwrap_or(0);
     let reads = views.iter().map(|it| backlog::repetitions(it.target)).max().unwrap_or(0);
+    let has_application = views.iter().any(|it| it.target.has_application());
     let mut names =
         Vec::from([sweep::ACKS, sweep::LINGER, sweep::BATCH, sweep::CODEC].map(str::to_owned));
     for (name, _) in views.iter().flat_map(|it| sweep::settings(it.target)) {
@@ -32,6 +33,7 @@ pub fn render_csv(runs: &[RunFigures]) -> String {
             .chain(hand_backs)
             .chain(backlog)
             .chain(added(view.target, &names))
+            .chain(application(view.target).into_iter().filter(|_| has_application))
             .collect::<Vec<_>>()
     };
     let rows: Vec<_> = views.iter().map(with_faults).collect();
@@ -111,6 +113,21 @@ fn added(target: &TargetFigures, names: &[String]) -> Vec<(String, String)> {
         figures
             .map(|(name, it)| (name.to_owned(), it.map(|it| it.to_string()).unwrap_or_default())),
     );
+    row
+}
+
+/// The columns that a table has only if a load measured an application.
+fn application(target: &TargetFigures) -> Vec<(String, String)> {
+    let count = |count: Option<u64>| count.map(|it| it.to_string());
+    let figures = [
+        ("unanswered_records", count(target.unanswered_records)),
+        ("repeated_replies", count(target.repeated_replies)),
+        ("late_replies", count(target.late_replies)),
+        ("lag_max_records", count(target.lag_max_records)),
+        ("lag_max_s", target.lag_max_s.map(|it| it.to_string())),
+    ];
+    let mut row = latency("reply_latency_us", target.reply_latency_us.as_ref());
+    row.extend(figures.map(|(name, it)| (name.to_owned(), it.unwrap_or_default())));
     row
 }
 

@@ -63,6 +63,15 @@ const DELIVERY: [Figure; 7] = [
     ("delivered", |it| units::bytes(it.delivery.delivered_bytes as f64)),
 ];
 
+const APPLICATION: [Figure; 6] = [
+    ("sent", |it| units::whole(it.delivery.sent as f64)),
+    ("failed", |it| units::whole(it.delivery.failed as f64)),
+    ("unanswered", |it| units::count(it.unanswered_records)),
+    ("repeated replies", |it| units::count(it.repeated_replies)),
+    ("late replies", |it| units::count(it.late_replies)),
+    ("greatest lag", |it| units::count(it.lag_max_records)),
+];
+
 const COST: [Figure; 4] = [
     ("broker CPU per record", |it| units::or_missing(it.broker_cpu_us_per_record, units::duration)),
     ("client CPU per record", |it| units::or_missing(it.client_cpu_us_per_record, units::duration)),
@@ -106,16 +115,22 @@ pub fn tables(views: &[TargetView<'_>]) -> Element {
     let end_to_end = has_consumer
         .then(|| latency("End-to-end latency", views, |it| it.end_to_end_latency_us.as_ref()));
     let service = latency("Service time", views, |it| Some(&it.service_latency_us));
+    let has_replies = views.iter().any(|it| it.target.reply_latency_us.is_some());
+    let replies =
+        has_replies.then(|| latency("Reply latency", views, |it| it.reply_latency_us.as_ref()));
+    let has_application = views.iter().all(|it| it.target.has_application());
+    let delivery: &[Figure] = if has_application { &APPLICATION } else { &DELIVERY };
     let has_commits = views.iter().any(|it| it.target.commits_per_s.is_some());
     let fits = views.len() == 1
         || views.len() == 2
             && views.iter().all(|it| it.name.chars().count() <= HALF_PAGE_NAME_LETTERS);
     element("div")
         .with("class", if fits { "pair" } else { "scroll" })
+        .children(replies)
         .child(ack)
         .children(end_to_end)
         .child(service)
-        .child(group("Delivery (records)", &DELIVERY, views))
+        .child(group("Delivery (records)", delivery, views))
         .child(group("Throughput", &THROUGHPUT, views))
         .children(has_commits.then(|| group("Transactions", &COMMITS, views)))
         .child(group("Cost", &COST, views))

@@ -3,8 +3,8 @@
 use millrace_engine::text::escape_controls;
 
 use super::{
-    advice, answer, backlog, capacity, events, faults, host, points::Series, preheat, summary,
-    sweep, target_view::TargetView, trend, units,
+    advice, answer, application, backlog, capacity, events, faults, host, points::Series, preheat,
+    summary, sweep, target_view::TargetView, trend, units,
 };
 use crate::result::RunFigures;
 
@@ -93,6 +93,11 @@ fn blocks(run: &RunFigures) -> Vec<String> {
     if let Some(found) = &run.advice {
         advised(&all, &mut blocks);
         blocks.push(plain(&advice::rule(found)));
+        return blocks;
+    }
+    if application::is_all(&views) {
+        blocks.push(indented(summary::render_summary(run).lines()));
+        blocks.push(table(&application::rows(&application::Series::all(&views))));
         return blocks;
     }
     if capacity::is_all(&[run]) {

@@ -6,6 +6,7 @@
 
 mod advice;
 mod answer;
+mod application;
 mod axis;
 mod backlog;
 mod capacity;

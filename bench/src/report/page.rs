@@ -1,7 +1,7 @@
 //! The page: what matters first, then why, then everything.
 
 use super::{
-    answer, backlog, capacity,
+    answer, application, backlog, capacity,
     chart::{self, Size, figure, half, section},
     events, export, faults, figures, floor, heat, host, hosts, manifest,
     markup::{Element, element},
@@ -9,6 +9,7 @@ use super::{
     points::{self, Series},
     repetitions,
     settings_page::{self, where_it_went},
+    summary,
     target_view::TargetView,
     timeline,
 };
@@ -74,6 +75,9 @@ fn scenario(runs: &[&RunFigures]) -> Element {
     if capacity::is_all(runs) {
         return shaped(runs);
     }
+    if application::is_all(&views) {
+        return of_application(runs, &views);
+    }
     if views.iter().any(|it| it.target.point.is_some()) && !backlog::is_all(&views) {
         return sweep(runs);
     }
@@ -97,6 +101,32 @@ fn scenario(runs: &[&RunFigures]) -> Element {
         .child(section("All metrics", FIGURES_NOTE).child(figures::tables(&views)))
         .children(hosts::of(runs))
         .child(measured(runs, &views))
+}
+
+/// The points of a sweep or a search are too many for the charts over time.
+fn of_application(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
+    let knees = runs.iter().flat_map(|run| summary::knees(run));
+    let top = element("main")
+        .child(answer::heading(runs, views))
+        .children(knees.map(|it| element("p").text(it)))
+        .children(application::against_rate(views));
+    let cards = element("div").with("class", "cards").children(views.iter().map(answer::card));
+    if views.iter().any(|it| it.target.point.is_some()) {
+        let each: Vec<_> = Series::all(runs).iter().map(|it| it.view.clone()).collect();
+        return top.child(section("Each load", "").child(cards)).child(measured(runs, &each));
+    }
+    let curves = Curve::all(views, |it| it.reply_latency_us.as_ref());
+    let key = percentiles::key(&curves).only_on_a_phone();
+    let plot = figure(Some(key), |size| percentiles::plot("Reply latency", &curves, size));
+    let has_curve = curves.iter().any(|it| !it.latency.curve.is_empty());
+    top.child(section("The whole load", "").child(cards))
+        .child(application::over_time(views, TIME_NOTE))
+        .children(has_curve.then(|| section("Reply latency", percentiles::NOTE).child(plot)))
+        .children(distribution(runs, views))
+        .children(each_second(views))
+        .child(section("All metrics", FIGURES_NOTE).child(figures::tables(views)))
+        .children(hosts::of(runs))
+        .child(measured(runs, views))
 }
 
 fn shaped(runs: &[&RunFigures]) -> Element {

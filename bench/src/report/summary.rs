@@ -3,8 +3,8 @@
 use millrace_engine::text::escape_controls;
 
 use super::{
-    advice, backlog, events, faults, floor, host, points::Series, target_view::TargetView, trend,
-    units,
+    advice, application, backlog, events, faults, floor, host, points::Series,
+    target_view::TargetView, trend, units,
 };
 use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, Latency, RunFigures};
 
@@ -24,6 +24,7 @@ pub fn render_summary(run: &RunFigures) -> String {
     lines.splice(..0, events::lines(&TargetView::all(&[run])));
     lines.extend(TargetView::all(&[run]).iter().flat_map(faults::lines));
     lines.extend(TargetView::all(&[run]).iter().flat_map(backlog::lines));
+    lines.extend(application::sentences(&TargetView::all(&[run])));
     lines.extend(clocks(run).map(|(name, value)| format!("{name}: {value}")));
     lines.extend(run.cut_short.iter().map(|it| format!("cut short: {it}")));
     // It may end up in files that know no other spaces than plain ones.
@@ -115,6 +116,9 @@ fn writes(view: &TargetView<'_>) -> String {
     let target = view.target;
     let mut text =
         format!("{} {} records/s", view.name, units::whole(target.throughput_records_per_s));
+    if target.has_application() {
+        return text + &application::phrase(target);
+    }
     text += ", ack";
     text += &figures(&target.ack_latency_us);
     let end_to_end = target.end_to_end_latency_us.as_ref().and_then(|it| it.p99);

@@ -18,11 +18,11 @@ use crate::result::{SecondFigures, TargetFigures};
 const POINTS: usize = 320;
 
 /// One figure of each second.
-struct Panel<'p> {
-    title: &'p str,
-    note: &'static str,
-    value: &'p dyn Fn(&SecondFigures) -> Option<f64>,
-    format: fn(f64) -> String,
+pub struct Panel<'p> {
+    pub title: &'p str,
+    pub note: &'static str,
+    pub value: &'p dyn Fn(&SecondFigures) -> Option<f64>,
+    pub format: fn(f64) -> String,
 }
 
 const PANELS: [Panel<'static>; 12] = [
@@ -128,9 +128,6 @@ pub fn start_of(target: &TargetFigures, repetition: u32) -> Option<f64> {
 
 /// The drawings of all figures that at least one target has.
 pub fn panels(views: &[TargetView<'_>]) -> Vec<Element> {
-    let has = |panel: &&Panel<'_>| {
-        views.iter().any(|it| it.target.seconds.iter().any(|it| (panel.value)(it).is_some()))
-    };
     let seconds = views.iter().flat_map(|it| &it.target.seconds);
     let metrics: BTreeSet<&String> = seconds.flat_map(|it| it.metrics.keys()).collect();
     let scraped = metrics.into_iter().map(|title| {
@@ -138,7 +135,15 @@ pub fn panels(views: &[TargetView<'_>]) -> Vec<Element> {
         let format = |it| if it < 100.0 { units::number(it) } else { units::short(it) };
         draw(&Panel { title, note: "scraped from Prometheus", value, format }, views)
     });
-    PANELS.iter().filter(has).map(|panel| draw(panel, views)).chain(scraped).collect()
+    drawings(&PANELS, views).into_iter().chain(scraped).collect()
+}
+
+/// Those of the `panels` that at least one target has.
+pub fn drawings(panels: &[Panel<'_>], views: &[TargetView<'_>]) -> Vec<Element> {
+    let has = |panel: &&Panel<'_>| {
+        views.iter().any(|it| it.target.seconds.iter().any(|it| (panel.value)(it).is_some()))
+    };
+    panels.iter().filter(has).map(|panel| draw(panel, views)).collect()
 }
 
 fn draw(panel: &Panel<'_>, views: &[TargetView<'_>]) -> Element {

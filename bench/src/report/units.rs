@@ -88,6 +88,11 @@ fn scaled(value: f64, units: &[(f64, &str)]) -> String {
     format!("{}{GAP}{unit}", number(value / size))
 }
 
+/// A count that may be missing.
+pub(crate) fn count(count: Option<u64>) -> String {
+    or_missing(count.map(|it| it as f64), whole)
+}
+
 /// A count of the delivery check, which is `None` if records were not read.
 pub(crate) fn checked(count: Option<f64>) -> String {
     count.map_or_else(|| "unknown".to_owned(), whole)

@@ -5,6 +5,7 @@
 //! same to programs. A figure that was not or cannot be measured is `None` and `null`, never 0.
 
 mod advice;
+mod application;
 mod backlog;
 mod capacity;
 mod event;
@@ -24,6 +25,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use advice::{Advice, Fit, Phase, Recommendation};
+pub use application::RateFigures;
 pub use backlog::BacklogFigure;
 pub(crate) use backlog::BacklogReading;
 pub use capacity::{Bottleneck, Capacity};
@@ -261,6 +263,21 @@ pub struct TargetFigures {
     /// The limits of the scenario, and whether they were kept.
     #[serde(default)]
     pub limits: Vec<LimitCheck>,
+    /// From the intended start of a record until its first reply; `None` without a reply topic.
+    pub reply_latency_us: Option<Latency>,
+    /// The records that got no reply within the timeout.
+    pub unanswered_records: Option<u64>,
+    /// The replies within the timeout to records that had one already.
+    pub repeated_replies: Option<u64>,
+    /// The replies that came after the timeout of their records.
+    pub late_replies: Option<u64>,
+    /// The greatest lag of the watched group after the warm-up, in records.
+    pub lag_max_records: Option<u64>,
+    /// The same in seconds.
+    pub lag_max_s: Option<f64>,
+    /// What the application did at each rate of the load or of its search, from the lowest.
+    #[serde(default)]
+    pub rates: Vec<RateFigures>,
     /// The read of the backlog in each repetition; empty without a backlog.
     #[serde(skip)]
     pub(crate) backlog: Vec<BacklogReading>,
@@ -324,6 +341,10 @@ pub struct RepetitionFigures {
     pub client_cpu_us_per_record: Option<f64>,
     /// The latency that an exploration holds against its limit, in microseconds.
     pub judged_latency_us: Option<f64>,
+    /// The median time until a reply, in microseconds.
+    pub reply_p50_us: Option<f64>,
+    /// Its 99th percentile.
+    pub reply_p99_us: Option<f64>,
 }
 
 /// Records counted one by one.

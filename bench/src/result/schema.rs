@@ -134,6 +134,16 @@ fn observed() -> TargetFigures {
             ..Default::default()
         }),
         throttling: Some(super::Throttling::default()),
+        reply_latency_us: Some(Latency::default()),
+        unanswered_records: Some(1),
+        repeated_replies: Some(1),
+        late_replies: Some(1),
+        lag_max_records: Some(1),
+        lag_max_s: Some(1.5),
+        rates: vec![
+            super::RateFigures::default(),
+            super::RateFigures { keeps_up: Some(true), ..Default::default() },
+        ],
         limits: vec![LimitCheck { measured: Some(1.5), ..LimitCheck::default() }],
         ..TargetFigures::default()
     }

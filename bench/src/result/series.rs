@@ -25,6 +25,22 @@ pub struct SecondFigures {
     /// Their longest end-to-end latency, in a load with events or faults.
     #[serde(default)]
     pub end_to_end_max_us: Option<f64>,
+    /// The first replies that came in it, in a load with a reply topic.
+    pub replies: Option<u64>,
+    /// The records due in it that got no reply in time.
+    pub unanswered_records: Option<u64>,
+    /// The shortest time until the reply of a record due in it, in microseconds.
+    pub reply_min_us: Option<f64>,
+    /// The median.
+    pub reply_p50_us: Option<f64>,
+    /// The 99th percentile.
+    pub reply_p99_us: Option<f64>,
+    /// The longest.
+    pub reply_max_us: Option<f64>,
+    /// The lag of the watched group at its end, in records.
+    pub lag_records: Option<u64>,
+    /// The age of the oldest of those records, in seconds.
+    pub lag_s: Option<f64>,
     /// CPU of the broker, in cores.
     pub broker_cpu_cores: Option<f64>,
     /// Resident memory of the broker, in bytes.

@@ -63,6 +63,10 @@ pub trait ClientSet {
     fn status(&mut self) -> Result<Status>;
     /// Ends the load.
     fn finish(&mut self) -> Result<ClientResults>;
+    /// The latest that is known of its latencies.
+    fn latest_checkpoint(&self) -> Option<Checkpoint> {
+        None
+    }
     /// How its clock stands to ours, where it has another.
     fn clock(&self) -> Option<WorkerClock> {
         None
@@ -93,9 +97,11 @@ pub enum Replacement {
 }
 
 /// The acknowledgements so far. It is small, because the producers wait while it is copied.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Checkpoint {
     latency: Distribution,
+    /// Empty unless the job is live.
+    end_to_end: Distribution,
     by_second: Vec<u64>,
     last: Duration,
 }
@@ -103,6 +109,14 @@ pub struct Checkpoint {
 impl Checkpoint {
     pub fn is_empty(&self) -> bool {
         self.latency.count() == 0
+    }
+
+    pub fn ack_latency(&self) -> &Distribution {
+        &self.latency
+    }
+
+    pub fn end_to_end_latency(&self) -> &Distribution {
+        &self.end_to_end
     }
 
     pub fn into_results(self) -> ClientResults {
@@ -184,6 +198,7 @@ struct Shared {
     /// Producers of which every record has come to its end.
     finished: AtomicU64,
     recorders: Vec<Mutex<Acknowledgements>>,
+    end_to_end: Mutex<Distribution>,
     acknowledged: AtomicU64,
     delivered: AtomicU64,
 }
@@ -197,8 +212,10 @@ impl Local {
     }
 
     pub fn checkpoint(&self) -> Result<Checkpoint> {
-        let mut all = Checkpoint::default();
-        for recorder in &self.load()?.shared.recorders {
+        let shared = &self.load()?.shared;
+        let end_to_end = shared.end_to_end.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut all = Checkpoint { end_to_end, ..Checkpoint::default() };
+        for recorder in &shared.recorders {
             let acks = recorder.lock().unwrap_or_else(PoisonError::into_inner);
             all.by_second.resize(all.by_second.len().max(acks.seconds.len()), 0);
             all.by_second
@@ -234,6 +251,7 @@ impl ClientSet for Local {
             recorders: (0..RECORDERS.min(job.scenario.producers))
                 .map(|_| Mutex::default())
                 .collect(),
+            end_to_end: Mutex::default(),
             acknowledged: AtomicU64::new(0),
             delivered: AtomicU64::new(0),
         });
@@ -263,6 +281,10 @@ impl ClientSet for Local {
         }
         self.load = Some(load);
         Ok(client)
+    }
+
+    fn latest_checkpoint(&self) -> Option<Checkpoint> {
+        self.checkpoint().ok()
     }
 
     fn start(&mut self, at: Instant) -> Result<()> {
@@ -476,6 +498,11 @@ impl Shared {
                 }
                 let new = read.take_all(at_once, scenario, &self.records, ledger);
                 self.delivered.fetch_add(new as u64, Relaxed);
+                if self.job.is_live {
+                    let mut live = self.end_to_end.lock().unwrap_or_else(PoisonError::into_inner);
+                    let counted = at_once.iter().filter(|it| it.stamp.due >= scenario.warmup());
+                    counted.for_each(|it| live.record(it.delivered.saturating_sub(it.stamp.due)));
+                }
             }
             if leaves {
                 return Ok(());

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use millrace_net::client::{admin::NewTopic, error::Result};
 use serde::{Deserialize, Serialize};
 
+use super::application;
 use crate::{
     accounting::prometheus::Endpoint,
     payload::new_run,
@@ -36,6 +37,12 @@ impl ClusterCheck {
     pub fn run(self) -> Result<Preflight> {
         let Self { mut found, loads, addresses, knows_clients, metrics } = self;
         let has_groups = loads.iter().any(|it| it.joins_groups() || it.is_queue());
+        let mut applications = BTreeSet::new();
+        for load in &loads {
+            if applications.insert((&load.topic, &load.reply_topic, &load.watch_group)) {
+                addresses.iter().try_for_each(|servers| application::check(load, servers))?;
+            }
+        }
         let mut checked = BTreeSet::new();
         for load in loads.iter().filter(|it| checked.insert((&it.topic, it.topics))) {
             let is_temporary = load.topic.is_empty();
@@ -47,6 +54,7 @@ impl ClusterCheck {
                 let (admin, reader) =
                     (&load.producer_security().build()?, &load.consumer_security().build()?);
                 let [writer, reader] = [admin, reader].map(|it| knows_clients.then_some(it));
+                let reader = reader.filter(|_| !load.has_own_records());
                 let sends = &|_: &[u8]| false;
                 found.check(&Access {
                     servers,

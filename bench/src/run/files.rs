@@ -10,7 +10,9 @@ use std::{
 
 use millrace_net::client::murmur2::murmur2;
 
-use super::{capacity, clock_error, measurement::Measurement, read_back, summary, verdict};
+use super::{
+    application, capacity, clock_error, measurement::Measurement, read_back, summary, verdict,
+};
 use crate::{
     latency::{Distribution, Interval, write_log},
     product, report,
@@ -21,6 +23,9 @@ use crate::{
 
 /// A longer name of a point is cut and gets a checksum, because a file's name has 255 bytes.
 const NAME_BYTES_MAX: usize = 220;
+
+const UNSTAMPED: &str = "templated records have no stamp, so they are not read back; to time them \
+    to a consumer, name their --topic as --reply-topic too";
 
 /// What a run found.
 #[derive(Debug)]
@@ -73,7 +78,10 @@ impl Recorded {
             ));
         }
         notices.extend(capacity::notices(scenario, loads));
-        if scenario.subscriptions == 0 {
+        notices.extend(loads.iter().flat_map(|it| application::notices(it, scenario)));
+        if scenario.has_own_records() && !scenario.has_application() {
+            notices.push(UNSTAMPED.to_owned());
+        } else if scenario.subscriptions == 0 && !scenario.has_application() {
             notices.push("with --subscriptions 0, records are not checked for loss".to_owned());
         }
         if loads.iter().any(|load| load.handed.requests.throttling().is_some()) {
@@ -109,8 +117,11 @@ impl Recorded {
         }
         let is_unoptimized = loads.iter().any(|it| it.broker.contains_key(product::UNOPTIMIZED));
         notices.extend(product::unoptimized_notice(is_unoptimized));
-        notices.retain(|it| !self.result.notices.contains(it));
-        self.result.notices.extend(notices);
+        for notice in notices {
+            if !self.result.notices.contains(&notice) {
+                self.result.notices.push(notice);
+            }
+        }
     }
 
     /// Makes all invalid if `target` is; the first reason stays.
@@ -174,7 +185,8 @@ impl Log {
         let Some(started) = loads.first().and_then(|load| load.started) else {
             return Vec::new();
         };
-        let kinds: [(&str, Pick); 3] = [
+        let kinds: [(&str, Pick); 4] = [
+            ("reply", |load| application::reply_latency(std::slice::from_ref(load))),
             ("ack", |load| Some(load.acks.times.ack.clone())),
             ("service", |load| Some(load.acks.times.service.clone())),
             ("end-to-end", |load| summary::end_to_end(std::slice::from_ref(load))),

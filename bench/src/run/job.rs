@@ -1,7 +1,9 @@
 //! What all threads of one load share, in whichever process: the load, the topics and the clock.
 
 use std::{
-    fs, thread,
+    fs,
+    sync::Arc,
+    thread,
     time::{Duration, Instant},
 };
 
@@ -11,7 +13,11 @@ use millrace_net::client::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::layout::{self, TopicPart};
+use super::{
+    LiveFigures,
+    application::Application,
+    layout::{self, TopicPart},
+};
 use crate::{
     payload::{Stamp, new_run},
     recording::Partition,
@@ -34,6 +40,18 @@ pub struct Job {
     pub topics: Vec<TopicPart>,
     /// Number that its records bear.
     pub run: u32,
+    /// Whether the consumers keep their latencies where a checkpoint finds them.
+    pub is_live: bool,
+    /// What no worker gets.
+    #[serde(skip)]
+    pub local: LocalParts,
+}
+
+/// The parts of a load that exist only in the process that leads it.
+#[derive(Clone, Debug, Default)]
+pub struct LocalParts {
+    pub application: Option<Arc<Application>>,
+    pub live: Option<Arc<LiveFigures>>,
 }
 
 /// The position of one client set among all. Producers, then consumers, are assigned round-robin.
@@ -61,6 +79,8 @@ impl Job {
             servers: servers.to_owned(),
             topics,
             run: new_run(),
+            is_live: false,
+            local: LocalParts::default(),
         })
     }
 
@@ -98,7 +118,7 @@ impl Job {
     /// How often every record is read: once, afterwards, where nobody asked for consumers.
     pub fn subscriptions(&self) -> usize {
         match self.scenario.consumers {
-            _ if self.partitions() == 0 => 0,
+            _ if self.partitions() == 0 || self.scenario.has_own_records() => 0,
             0 => usize::from(self.scenario.subscriptions > 0),
             _ => self.scenario.subscriptions as usize,
         }

@@ -5,7 +5,7 @@
 
 use millrace_net::client::error::Result;
 
-use super::{Recorded, Runner, interrupted, order, summary, verdict};
+use super::{Recorded, Runner, application, interrupted, order, summary, verdict};
 use crate::{
     arrivals::Pattern,
     latency::{BEYOND_MIN, microseconds},
@@ -78,13 +78,17 @@ impl Runner<'_> {
         }
         found.note_differences(scenario, &loads);
         let result = summary::target(&self.targets[at].name, scenario, &loads);
-        let latency_us = microseconds(loads[0].acks.times.ack.at(goal.percentile / 100.0));
-        let holds = result.valid && latency_us <= goal.max_latency_ms * 1e3;
-        if verdict::may_have_lost_records(&loads[0]) || loads[0].handed.refused.is_some() {
+        let replies = application::reply_latency(&loads);
+        let latency = replies.as_ref().unwrap_or(&loads[0].acks.times.ack);
+        let holds = result.valid
+            && microseconds(latency.at(goal.percentile / 100.0)) <= goal.max_latency_ms * 1e3
+            && !application::falls_behind(&loads[0], scenario);
+        if verdict::must_not_be_hidden(&loads[0], scenario) {
             found.invalidate(&result);
         }
-        let miss = (!holds).then(|| result.invalid_reason.as_ref().unwrap_or(&result.note).clone());
-        let note = format!("{}: {}", if holds { "holds" } else { "fails" }, result.note);
+        let cause = if scenario.has_application() { "the application" } else { &result.note };
+        let miss = (!holds).then(|| result.invalid_reason.as_deref().unwrap_or(cause).to_owned());
+        let note = format!("{}: {cause}", if holds { "holds" } else { "fails" });
         let settings = [format!("rate={}", scenario.rate)];
         found.result.targets.push(TargetFigures { note, ..result }.at_point(&settings));
         Ok(miss)

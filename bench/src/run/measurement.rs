@@ -14,6 +14,7 @@ use millrace_net::client::{
 use serde::{Deserialize, Serialize};
 
 use super::{
+    application::{self, Observed, Watch},
     backlog::BacklogRead,
     client_set::{Checkpoint, ClientSet, Status},
     clock_error,
@@ -22,7 +23,7 @@ use super::{
     faults::FaultLog,
     groups,
     host_watch::{HostLoad, HostWatch},
-    job::{Clock, Job, SetPosition},
+    job::{Clock, Job, LocalParts, SetPosition},
     layout::TopicPart,
     producers::Handed,
     read_back::BatchSample,
@@ -121,6 +122,9 @@ pub struct Measurement {
     pub batches: BatchSample,
     /// By how much the consumer groups advanced their committed offsets.
     pub committed: Option<u64>,
+    /// What was seen of the user's application.
+    #[serde(default)]
+    pub application: Option<Observed>,
 }
 
 impl Measurement {
@@ -188,6 +192,7 @@ pub type Told<'t> = &'t mut dyn FnMut(Duration, u64) -> bool;
 pub fn measure(
     (scenario, samples): (&Workload, &[Vec<u8>]),
     (target, may_be_small): (&Target, bool),
+    local: LocalParts,
     cleaner: &mut Cleaner,
     client_sets: &mut [Box<dyn ClientSet>],
     told: Told<'_>,
@@ -195,15 +200,16 @@ pub fn measure(
     let fitted =
         may_be_small.then(|| events::fit_replicas(scenario, &target.servers)).transpose()?;
     let scenario = fitted.as_ref().unwrap_or(scenario);
-    let mut load = measure_on_topics(scenario, samples, target, cleaner, client_sets, told)?;
+    let mut load =
+        measure_on_topics((scenario, samples), local, target, cleaner, client_sets, told)?;
     clock_error::withhold_if_swamped(&mut load, client_sets.iter().map(|it| it.clock_error()));
     Ok(load)
 }
 
 /// Creates the topics, runs the load and deletes them.
 fn measure_on_topics(
-    scenario: &Workload,
-    samples: &[Vec<u8>],
+    (scenario, samples): (&Workload, &[Vec<u8>]),
+    local: LocalParts,
     target: &Target,
     cleaner: &mut Cleaner,
     client_sets: &mut [Box<dyn ClientSet>],
@@ -214,6 +220,7 @@ fn measure_on_topics(
     let broker = broker_facts(&mut admin, &target.broker_pids())?;
     let round_trip = client_sets.first().and_then(|it| it.round_trip_to(&target.servers));
     check_replication(scenario, &mut admin)?;
+    application::check(scenario, &target.servers)?;
     let prefix = cleaner.prefix(scenario, &target.servers);
     let names = topic::names(&prefix, scenario.topics);
     let with_groups = |groups| temporaries(scenario, target, &names, groups);
@@ -227,7 +234,7 @@ fn measure_on_topics(
     let job = prepared
         .and_then(|()| starts(&mut admin, &topics))
         .and_then(|starts| Job::new(scenario, &target.servers, starts))
-        .map(|job| Job { samples: samples.to_vec(), ..job });
+        .map(|job| Job { samples: samples.to_vec(), is_live: local.live.is_some(), local, ..job });
     let mut measured = job.as_ref().map_err(Clone::clone).and_then(|job| {
         guard(with_groups(groups::names(job).collect()));
         groups::create(&mut admin, job)?;
@@ -298,7 +305,7 @@ fn conclude(
     if security::admin(&job.servers, security).is_err() {
         return;
     }
-    if let Some(load) = load.filter(|it| it.is_whole()) {
+    if let Some(load) = load.filter(|it| it.is_whole() && !job.scenario.has_application()) {
         load.batches = BatchSample::read(admin, job, security).unwrap_or_default();
         load.committed = groups::committed(admin, job);
     }
@@ -365,6 +372,7 @@ pub fn load(
     if job.joins_first() {
         await_members(job, client_sets, told)?;
     }
+    let application = job.local.application.as_ref().map(|it| it.watch(job)).transpose()?;
     let mut others: Vec<_> = client_sets.iter().filter_map(|it| it.host()).collect();
     let hosts = target.map(|it| HostWatch::new(job, it, others.clone()));
     let mut hosts = hosts.transpose()?.unwrap_or_default();
@@ -377,6 +385,7 @@ pub fn load(
     let lead: Duration = client_sets.iter().map(|it| LEAD + it.round_trip() * 2).sum();
     let clock = Clock::new(Instant::now() + lead);
     (seen.started, seen.clock) = (Some(SystemTime::now() + lead), Some(clock));
+    application.iter().for_each(|it| it.start(clock));
     client_sets.iter_mut().try_for_each(|client_set| client_set.start(clock.start()))?;
     let scraper = target.and_then(|it| it.prometheus.clone()).map(|it| it.watch(clock.start()));
     if let Some(target) = target {
@@ -388,14 +397,16 @@ pub fn load(
             watch_with_events(job, client_sets, (clock, schedule, sample), told)?;
         seen.arrivals = Some(job.arrivals.clone());
     } else {
-        (seen.samples, seen.cut_at) =
-            watch(&job.scenario, client_sets, (clock, sample), &|_| false, told)?;
+        (seen.samples, seen.cut_at) = watch(job, client_sets, (clock, sample), &|_| false, told)?;
     }
     seen.stalls = hosts.stop_timers();
     seen.disk_samples = hosts.take_disk_samples();
     seen.metrics = scraper.map(|it| it.finish()).unwrap_or_default();
     let (before, began) = (hosts.backlog_counters(status(client_sets)?.usage), clock.now());
     await_readers(job, client_sets, &mut seen, told)?;
+    if let Some(watch) = application {
+        await_application(job, (watch, clock), &mut seen, told);
+    }
     if job.scenario.has_backlog() && !seen.is_unchecked {
         let after = hosts.backlog_counters(status(client_sets)?.usage);
         seen.backlog = Some(BacklogRead { began, before, after });
@@ -442,6 +453,26 @@ fn gather(
         }
     }
     Ok(seen)
+}
+
+/// Waits for the last replies. After a signal it waits only briefly, and notes that in `seen`.
+fn await_application(
+    job: &Job,
+    (watch, clock): (Watch, Clock),
+    seen: &mut Measurement,
+    told: Told<'_>,
+) {
+    let end = seen.end(&job.scenario);
+    let mut deadline = None;
+    let observed = watch.finish(&job.scenario, (clock, end), &mut || {
+        let goes_on = told(job.scenario.end(), 0)
+            || Instant::now() < *deadline.get_or_insert_with(|| Instant::now() + DRAIN_LIMIT);
+        if !goes_on {
+            seen.cut_at.get_or_insert(end);
+        }
+        goes_on
+    });
+    seen.application = Some(observed);
 }
 
 /// Waits until each subscription has got all that was acknowledged, or they get no more. After a

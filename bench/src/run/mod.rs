@@ -5,6 +5,7 @@
 //! Failure behaviour: what keeps a load from starting is an error; what goes wrong in it is told in
 //! the result.
 
+mod application;
 mod backlog;
 mod campaign;
 mod capacity;
@@ -26,6 +27,7 @@ mod job;
 mod knee;
 mod layout;
 mod leader;
+mod live;
 mod measurement;
 mod note;
 mod observer;
@@ -49,17 +51,21 @@ mod worker;
 use std::{
     collections::BTreeMap,
     fmt,
+    sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use application::Application;
 pub use campaign::Campaign;
 use client_set::{ClientSet, Local};
 pub use files::Recorded;
 pub(crate) use files::{Log, file_name, write_files};
 pub use floor::FloorWriter;
 use idle::Disks;
+use job::LocalParts;
 pub use knee::check_search;
 use leader::{LeadRequest, Leader};
+pub use live::LiveFigures;
 use measurement::Measurement;
 pub(crate) use measurement::interrupted;
 use millrace_net::client::{
@@ -148,6 +154,7 @@ pub struct Runner<'r> {
     campaign: Option<&'r mut Campaign>,
     /// Whether the latest load ran to its end.
     is_complete: bool,
+    live: Option<Arc<LiveFigures>>,
 }
 
 impl<'r> Runner<'r> {
@@ -185,6 +192,7 @@ impl<'r> Runner<'r> {
             cut_at: None,
             campaign: None,
             is_complete: false,
+            live: None,
         })
     }
 
@@ -205,6 +213,12 @@ impl<'r> Runner<'r> {
     #[must_use]
     pub fn with_samples(self, samples: Samples) -> Self {
         Self { samples, ..self }
+    }
+
+    /// Puts the figures of the running load in `live` each second, if this process leads the loads.
+    #[must_use]
+    pub fn with_live_figures(self, live: Option<Arc<LiveFigures>>) -> Self {
+        Self { live, ..self }
     }
 
     /// Runs the clients on the workers of `hosts`, if it has any.
@@ -452,7 +466,11 @@ impl<'r> Runner<'r> {
         let go_on = || told(Duration::ZERO, 0);
         let mut others = self.targets.iter().enumerate().filter(|it| it.0 != at);
         others.try_for_each(|(_, other)| other.release_memory(&go_on))?;
-        let disk_was_idle = self.await_idle_disks(scenario, target, &go_on)?;
+        // The disks of a running application need never be idle.
+        let waits = !scenario.needs_existing_topics();
+        let disk_was_idle = waits.then(|| self.await_idle_disks(scenario, target, &go_on));
+        let disk_was_idle = disk_was_idle.transpose()?.flatten();
+        let local = self.local_parts(scenario, &target.name)?;
         let samples = self.samples.values(scenario, "")?;
         // A started cluster that lacks a node is broken, not small.
         let may_be_small = self.has_activities && !target.nodes().is_ok_and(|it| it.count() > 1);
@@ -460,11 +478,20 @@ impl<'r> Runner<'r> {
         let Self { leader, cleaner, client_sets, .. } = self;
         let load = match leader {
             Some(leader) => leader.measure(load, place, &mut told),
-            None => measurement::measure(load, place, cleaner, client_sets, &mut told),
+            None => measurement::measure(load, place, local, cleaner, client_sets, &mut told),
         }?;
         self.disks.note(scenario, &load);
         self.cut_at = load.cut_at;
         Ok(Measurement { disk_was_idle, ..load })
+    }
+
+    fn local_parts(&mut self, scenario: &Workload, target: &str) -> Result<LocalParts> {
+        self.live.iter().for_each(|it| it.begin(target));
+        let has_successor = self.planned != Some(Duration::ZERO);
+        let application = self.samples.templates(scenario)?.map(|templates| {
+            Arc::new(Application::new(scenario, templates, self.samples.schemas(), has_successor))
+        });
+        Ok(LocalParts { application, live: self.live.clone() })
     }
 
     fn measure_floor(&mut self, scenario: &Workload) -> Result<()> {

@@ -27,7 +27,8 @@ pub fn was_blocked(load: &Measurement, scenario: &Workload) -> bool {
 pub fn note(result: &TargetFigures, load: &Measurement, scenario: &Workload) -> String {
     // The mean is that of the outages, so its largest part says nothing about a bottleneck.
     // The same holds for the writes of a backlog, which are not what is measured.
-    if !scenario.faults.is_empty() || scenario.has_backlog() {
+    // Nor is the broker what an application's load measures.
+    if !scenario.faults.is_empty() || scenario.has_backlog() || scenario.has_application() {
         return String::new();
     }
     if let Some(capacity) = &result.capacity {

@@ -117,8 +117,9 @@ impl Share<'_> {
         for (stamp, way, batch_records) in records {
             let counts = stamp.due >= self.job.scenario.warmup();
             self.handed.note(stamp, way.handed, counts);
-            self.handed.value_bytes +=
-                if counts { self.records.value(stamp).len() as u64 } else { 0 };
+            if counts && self.job.local.application.is_none() {
+                self.handed.value_bytes += self.records.value(stamp).len() as u64;
+            }
             if counts && !self.job.scenario.faults.is_empty() {
                 let partition = self.job.partition_of(stamp, self.records);
                 self.handed.note_for_faults(&way, partition, failure.is_some());

@@ -94,6 +94,9 @@ impl BatchSample {
 
 /// A notice for each thing that `scenario` asks for and that did not run on `topic`.
 pub fn differences(scenario: &Workload, topic: &Topic) -> Vec<String> {
+    if scenario.needs_existing_topics() {
+        return Vec::new();
+    }
     let mut wanted = scenario.topic_configs().unwrap_or_default();
     wanted.push(("partitions".to_owned(), scenario.partitions.to_string()));
     if scenario.replication_factor > 0 {

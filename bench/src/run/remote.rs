@@ -168,6 +168,10 @@ impl ClientSet for Remote {
         Ok(results)
     }
 
+    fn latest_checkpoint(&self) -> Option<Checkpoint> {
+        Some(self.checkpoint.clone())
+    }
+
     fn clock(&self) -> Option<WorkerClock> {
         Some(self.clock.clone())
     }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::{
-    capacity,
+    application, capacity,
     consumers::{PartitionTotals, add_to_partition},
     driver::producer_settings,
     events, faults, host_watch,
@@ -55,7 +55,7 @@ pub fn target(name: &str, scenario: &Workload, loads: &[Measurement]) -> TargetF
         (stages.sealed_us, stages.sent_us) = (None, None);
     }
     let resident = loads.iter().flat_map(|load| &load.samples).filter_map(|sample| sample.broker);
-    let result = TargetFigures {
+    let mut result = TargetFigures {
         name: name.to_owned(),
         valid: invalid_reason.is_none(),
         invalid_reason,
@@ -85,6 +85,7 @@ pub fn target(name: &str, scenario: &Workload, loads: &[Measurement]) -> TargetF
         faults: (1..).zip(loads).flat_map(|(at, it)| faults::results(it, scenario, at)).collect(),
         ..observed(loads, scenario)
     };
+    application::add_figures(&mut result, scenario, loads);
     let note = loads.first().map(|load| note(&result, load, scenario)).unwrap_or_default();
     let limits = limits(scenario, &result, &times.ack, loads);
     TargetFigures { note, limits, estimates: estimates(&result, scenario.seed), ..result }
@@ -120,7 +121,12 @@ fn limits(
     ack: &Distribution,
     loads: &[Measurement],
 ) -> Vec<LimitCheck> {
-    let latencies = Latencies { ack, end_to_end: end_to_end(loads), commit: commits(loads) };
+    let latencies = Latencies {
+        ack,
+        end_to_end: end_to_end(loads),
+        commit: commits(loads),
+        reply: application::reply_latency(loads),
+    };
     let limits = scenario.limit.iter().filter_map(|it| Limit::parse(it).ok());
     limits.map(|it| it.judge(result, &latencies)).collect()
 }
@@ -174,7 +180,7 @@ fn repetition(scenario: &Workload, load: &Measurement) -> RepetitionFigures {
         commits_per_s: commits_per_s(alone, scenario),
         commit_p99_us: commits(alone).and_then(|latency| latency.beyond_us(100)),
         client_cpu_us_per_record: cpu_us(alone, scenario, |spent| spent.client_cpu),
-        judged_latency_us: None,
+        ..RepetitionFigures::default()
     }
 }
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use millrace_net::client::error::{ClientError, Kind, Result};
 
-use super::{knee::search, measurement::Measurement, summary, verdict};
+use super::{application, knee::search, measurement::Measurement, summary, verdict};
 use crate::{
     report::units,
-    result::TargetFigures,
+    result::{RateFigures, TargetFigures},
     scenario::{Mode, Workload},
 };
 
@@ -18,8 +18,12 @@ use crate::{
 const PROBE_WARMUP_S: u64 = 1;
 const PROBE_DURATION_S: u64 = 4;
 
-/// The lowest rate that is tried, in records/s.
+/// A growing reply latency is seen between the first and the last third of a load.
+const REPLY_PROBE_DURATION_S: u64 = 6;
+
+/// The lowest rates that are tried on a broker and on an application, in records/s.
 const LEAST_RATE: f64 = 100.0;
+const LEAST_APPLICATION_RATE: f64 = 1.0;
 
 /// A backlog exists if a tenth of the records wait for this long, beyond linger and round trips.
 const BACKLOG_DELAY: Duration = Duration::from_millis(250);
@@ -52,19 +56,17 @@ impl Measured {
     }
 
     /// Whether something went wrong that a lower rate must not hide.
-    fn has_lost_records(&self) -> bool {
-        self.loads
-            .iter()
-            .any(|load| verdict::may_have_lost_records(load) || load.handed.refused.is_some())
+    fn has_failed(&self) -> bool {
+        self.loads.iter().any(|load| verdict::must_not_be_hidden(load, &self.scenario))
     }
 
     /// The same with the outcome of the search in its note, or as the reason why it is invalid.
     fn judged(mut self) -> Self {
         let rate = units::whole(self.scenario.rate);
         if self.is_sustained() {
-            let note = &self.result.note;
-            self.result.note = format!("The sustainable rate is {rate} records/s; {note}");
-        } else if !self.has_lost_records() {
+            let note = format!("The sustainable rate is {rate} records/s; {}", self.result.note);
+            note.trim_end_matches("; ").clone_into(&mut self.result.note);
+        } else if !self.has_failed() {
             let cause = self.result.invalid_reason.as_deref().unwrap_or("a backlog built up");
             let reason = format!("no sustainable rate was found; at {rate} records/s, {cause}");
             (self.result.valid, self.result.invalid_reason) = (false, Some(reason));
@@ -73,36 +75,58 @@ impl Measured {
     }
 }
 
-/// Searches from the rate of `scenario` on, and measures the target `name` at the rate found.
+/// Searches from the rate of `scenario` on, and measures the target `name` at the rate found. The
+/// result has an application's figures at each rate that was tried.
 pub fn sustained(name: &str, scenario: &Workload, measure: Measure<'_>) -> Result<Measured> {
-    let mut run = |scenario: Workload| {
+    let mut tried: Vec<(f64, RateFigures)> = Vec::new();
+    let mut found = search_and_measure(scenario, &mut |scenario| {
         let loads = (0..scenario.repetitions).map(|_| measure(&scenario));
         let loads = loads.collect::<Result<_>>()?;
-        Ok::<_, ClientError>(Measured::new(name, scenario, loads))
+        let measured = Measured::new(name, scenario, loads);
+        let rate = measured.scenario.rate;
+        tried.retain(|it| it.0 != rate);
+        tried.extend(measured.result.rates.iter().map(|it| (rate, *it)));
+        Ok(measured)
+    })?;
+    // A short load may have passed at a rate that the full one could not confirm.
+    tried.retain(|it| it.0 <= found.scenario.rate || it.1.keeps_up == Some(false));
+    tried.sort_by(|one, other| one.0.total_cmp(&other.0));
+    found.result.rates = tried.into_iter().map(|it| it.1).collect();
+    Ok(found)
+}
+
+fn search_and_measure(
+    scenario: &Workload,
+    run: &mut dyn FnMut(Workload) -> Result<Measured>,
+) -> Result<Measured> {
+    let (probe_s, least_rate) = match scenario.has_application() {
+        true if scenario.reply_topic.is_empty() => (scenario.duration_s, LEAST_APPLICATION_RATE),
+        true => (REPLY_PROBE_DURATION_S, LEAST_APPLICATION_RATE),
+        false => (PROBE_DURATION_S, LEAST_RATE),
     };
     let paced = Workload { mode: Mode::Paced, ..scenario.clone() };
     let short = Workload {
         warmup_s: scenario.warmup_s.min(PROBE_WARMUP_S),
-        duration_s: scenario.duration_s.min(PROBE_DURATION_S),
+        duration_s: scenario.duration_s.min(probe_s),
         repetitions: 1,
         ..paced.clone()
     };
     let mut last: Option<Measured> = None;
-    let found = search(scenario.rate, LEAST_RATE.min(scenario.rate), |rate| {
+    let found = search(scenario.rate, least_rate.min(scenario.rate), |rate| {
         let probe = last.insert(run(Workload { rate, ..short.clone() })?);
-        if probe.has_lost_records() {
+        if probe.has_failed() {
             return Err(ClientError::new(Kind::Closed, "the search ended at a lost record"));
         }
         Ok(probe.is_sustained())
     });
     let mut rate = match (found, last) {
-        (_, Some(probe)) if probe.has_lost_records() => return Ok(probe),
+        (_, Some(probe)) if probe.has_failed() => return Ok(probe),
         (Ok(None), Some(probe)) => return Ok(probe.judged()),
         (found, _) => found?.unwrap_or(scenario.rate),
     };
     for _ in 1..ATTEMPTS {
         let full = run(Workload { rate, ..paced.clone() })?;
-        if full.is_sustained() || full.has_lost_records() {
+        if full.is_sustained() || full.has_failed() {
             return Ok(full.judged());
         }
         rate = (rate * STEP_DOWN).ceil();
@@ -110,12 +134,13 @@ pub fn sustained(name: &str, scenario: &Workload, measure: Measure<'_>) -> Resul
     Ok(run(Workload { rate, ..paced })?.judged())
 }
 
-/// Whether records queued up, in front of the broker or of a consumer.
+/// Whether records queued up, in front of the broker, a consumer or the application.
 fn has_backlog(load: &Measurement, scenario: &Workload) -> bool {
     let round_trips = load.round_trip.unwrap_or_default() * 2;
     let limit = Duration::from_millis(scenario.linger_ms) + round_trips + BACKLOG_DELAY;
     let mut latencies = load.read.iter().map(|read| &read.latency).chain([&load.acks.times.ack]);
     latencies.any(|latency| latency.count() > 0 && latency.at(0.9) > limit)
+        || application::falls_behind(load, scenario)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::{
     scenario::{Mode, Workload},
 };
 
-use super::{events, faults, measurement::Measurement, note::was_blocked};
+use super::{application, events, faults, measurement::Measurement, note::was_blocked};
 
 /// What became of the records of one load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,8 +20,14 @@ pub struct DeliveryCheck {
     pub unread: u64,
 }
 
-/// Whether records were lost, or are missing from a topic that cannot be read. A search must not
-/// hide that by trying another load.
+/// Whether something went wrong that a search must not hide by trying another load.
+pub fn must_not_be_hidden(load: &Measurement, scenario: &Workload) -> bool {
+    may_have_lost_records(load)
+        || load.handed.refused.is_some()
+        || application::invalid(load, scenario).is_some()
+}
+
+/// Whether records were lost, or are missing from a topic that cannot be read.
 pub fn may_have_lost_records(load: &Measurement) -> bool {
     let fate = fate(load);
     fate.delivery.lost + fate.lost_in_warmup > 0 || load.search_error.is_some()
@@ -57,7 +63,10 @@ pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Workload) ->
     // The schedule of a backlog only fixes its size.
     let has_schedule = scenario.mode == Mode::Paced && !scenario.has_backlog();
     let late = || has_schedule.then(|| behind_schedule(load, scenario)).flatten();
-    broken(load, fate)
+    let failure = load.application.as_ref().and_then(|it| it.failure.clone());
+    failure
+        .or_else(|| broken(load, fate))
+        .or_else(|| application::invalid(load, scenario))
         .or_else(|| faults::overran(load, scenario))
         .or_else(|| events::failure(load))
         .or_else(late)

@@ -19,7 +19,6 @@ use super::{
 use crate::{
     accounting::{Sample, process::Usage},
     hosts::interrupted,
-    scenario::Workload,
 };
 
 /// The polling interval near the end of a load.
@@ -52,7 +51,7 @@ pub(super) fn watch_with_events(
             schedule.tend(client_sets);
             !events.is_finished()
         };
-        let watched = watch(&job.scenario, client_sets, (clock, sample), &tend, told);
+        let watched = watch(job, client_sets, (clock, sample), &tend, told);
         is_cancelled.store(true, Ordering::Relaxed);
         let panicked = |_| ClientError::invalid("the thread that injects faults has panicked");
         let ((mut log, events), watched) = (events.join().map_err(panicked)?, watched?);
@@ -64,12 +63,13 @@ pub(super) fn watch_with_events(
 /// Takes a sample at each full second, and one when the last record is over. It then waits for the
 /// last fault without samples, so that a slow recovery does not count for the CPU figures.
 pub(super) fn watch(
-    scenario: &Workload,
+    job: &Job,
     client_sets: &mut [Box<dyn ClientSet>],
     (clock, sample): (Clock, Sampler<'_>),
     tend: Tend<'_>,
     told: Told<'_>,
 ) -> Result<Watched> {
+    let scenario = &job.scenario;
     let (mut samples, mut acknowledged) = (Vec::new(), 0);
     let (mut second, mut has_last_sample) = (Duration::ZERO, false);
     loop {
@@ -89,7 +89,11 @@ pub(super) fn watch(
             return Ok((samples, None));
         }
         if now >= second {
-            if !told(second, status.acknowledged.saturating_sub(acknowledged)) {
+            let rate = status.acknowledged.saturating_sub(acknowledged);
+            if let Some(live) = &job.local.live {
+                live.note(job, client_sets, &status, rate);
+            }
+            if !told(second, rate) {
                 if second <= scenario.warmup() {
                     return Err(interrupted());
                 }

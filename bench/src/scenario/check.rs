@@ -82,6 +82,7 @@ impl Workload {
             ),
         ];
         first_broken(&rules)?;
+        self.validate_application()?;
         self.validate_shape()?;
         self.validate_client_version()?;
         self.validate_backlog()?;
@@ -292,7 +293,7 @@ impl Workload {
     pub fn consumer(&self, servers: &str) -> Result<ConsumerConfig> {
         let mut config = ConsumerConfig::new(servers);
         CLIENT_ID.clone_into(&mut config.client.client_id);
-        if self.has_transactions() {
+        if self.has_transactions() || !self.reply_topic.is_empty() {
             config.set("isolation.level", "read_committed")?;
         }
         for property in &self.consumer_property {

@@ -28,6 +28,10 @@ impl fmt::Display for Workload {
             }
         }
         out.write_str(", ")?;
+        if self.has_own_records() {
+            self.write_application(out)?;
+            return self.write_sweep(out);
+        }
         if self.topics > 1 || self.varies("topics") {
             write!(out, "{} of ", self.counted("topics", self.topics, "topic"))?;
         }
@@ -97,6 +101,20 @@ impl Workload {
         Ok(())
     }
 
+    /// The clients and records of a load without stamps.
+    fn write_application(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}", self.counted("producers", self.producers, "producer"))?;
+        out.write_str(&self.describe_records())?;
+        if !self.reply_topic.is_empty() {
+            let place = if self.r#match.is_empty() { "key" } else { &self.r#match };
+            write!(out, ", replies matched by {place} within {} s", self.reply_timeout_s)?;
+        }
+        if !self.watch_group.is_empty() {
+            write!(out, ", watching group {}", self.watch_group)?;
+        }
+        Ok(())
+    }
+
     /// How many records are sent, and for how long.
     fn write_schedule(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let size = match self.record_sizes.as_str() {
@@ -153,6 +171,8 @@ impl Workload {
             {
                 None
             }
+            _ if !self.schema.is_empty() => Some(format!("values of schema {}", self.schema)),
+            _ if self.has_own_values() => Some("values from a template".to_owned()),
             _ if !self.payload_file.is_empty() => {
                 Some(format!("values from {}", self.payload_file))
             }
@@ -188,6 +208,18 @@ impl Workload {
             "trace" => (self.arrivals != Pattern::Trace, "without --arrivals trace"),
             "transaction_records" => (self.transaction_records == 0, "at 0"),
             "transaction_duration_ms" => (self.transaction_duration_ms == 0, "at 0"),
+            "reply_timeout_s" => (!self.has_application(), "without --reply-topic"),
+            "partitions" | "replication_factor" | "durability" | "topic_config"
+                if self.needs_existing_topics() =>
+            {
+                (true, "on the topic of an application")
+            }
+            "consumers" if self.has_own_records() => {
+                (self.reply_topic.is_empty(), "on templated records without --reply-topic")
+            }
+            "subscriptions" | "consumer_work_us" if self.has_own_records() => {
+                (true, "with replies, a watched group or templates")
+            }
             "subscriptions" if self.subscriptions == 0 => (false, ""),
             "subscriptions" | "consumer_delay_s" | "assignment" | "consumer_work_us"
                 if self.consumers == 0 =>
@@ -204,7 +236,7 @@ impl Workload {
             "record_size_bytes" | "record_sizes" | "payload" | "random_bytes_ratio"
                 if self.has_samples() =>
             {
-                (true, "with values from a file or a topic")
+                (true, "with values from a file, a topic or a template")
             }
             "record_size_bytes" => (!self.record_sizes.is_empty(), "with --record-sizes"),
             "random_bytes_ratio" => (self.payload != Content::Random, "without --payload random"),

@@ -116,7 +116,13 @@ impl Inputs {
                 .map_err(|error| ClientError::invalid(error.to_string()))
         };
         let mut scenario = scenarios.pop().unwrap_or_default();
-        let driver = with_flags(scenario.clone())?.0.driver;
+        let Workload { driver, reply_topic, .. } = with_flags(scenario.clone())?.0;
+        // The producer's own wait would count as the application's.
+        if reply_topic != scenario.reply_topic
+            && scenario.linger_ms == Workload::default().linger_ms
+        {
+            scenario.linger_ms = 0;
+        }
         let bootstrap_servers = match drivers.first() {
             Some(file) => driver_file::apply(file, driver, &mut scenario, &mut notices)?,
             None => None,

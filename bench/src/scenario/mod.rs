@@ -5,8 +5,10 @@
 //! that contradicts another is one line of error before anything is sent.
 
 mod activity;
+mod application;
 pub(crate) mod backlog;
 mod check;
+mod choices;
 mod conflicts;
 mod describe;
 mod driver_file;
@@ -25,9 +27,11 @@ mod transactions;
 mod tuning;
 mod yaml;
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+pub(crate) use application::LAG_PART_MIN_S;
+pub use choices::{Assignment, Content, Driver, Durability, Mode, Pacer};
+use clap::Args;
 pub(crate) use describe::effective_settings;
 pub use fault::Fault;
 pub(crate) use fault::{Action, NodeChoice};
@@ -50,97 +54,6 @@ use crate::{
     quantity::{self, field},
     secrets,
 };
-
-/// How the load is put on.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub enum Mode {
-    /// On a fixed schedule, however the broker responds (open loop)
-    #[default]
-    Paced,
-    /// As fast as the broker accepts records (closed loop); measures maximum throughput, not
-    /// latency
-    Saturate,
-    /// Search from --rate for the highest rate that builds no backlog, then measure at that rate
-    Sustainable,
-}
-
-/// What an acknowledgement is to mean.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub enum Durability {
-    /// The broker's default
-    #[default]
-    Broker,
-    /// Acknowledged after fsync (flush.messages=1)
-    Flushed,
-    /// Acknowledged before fsync
-    Written,
-}
-
-/// Which client puts the load on.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub enum Driver {
-    /// Millrace's built-in client
-    #[default]
-    Native,
-    /// librdkafka, built on first use with cargo, make and a C compiler
-    Librdkafka,
-    /// Apache Kafka's Java client, downloaded on first use with Maven; needs JDK 17
-    Java,
-}
-
-impl fmt::Display for Driver {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
-    }
-}
-
-/// How the load generator waits for the next record.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub enum Pacer {
-    /// Sleep, which adds a few microseconds of delay and uses no CPU
-    #[default]
-    Sleep,
-    /// Busy-wait for the last 100 microseconds; needs one core per producer
-    Spin,
-}
-
-impl Pacer {
-    /// How long before a record is due it is awake.
-    #[must_use]
-    pub fn spin(self) -> Duration {
-        Duration::from_micros(if self == Self::Spin { 100 } else { 0 })
-    }
-}
-
-/// What the values of records hold.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Content {
-    /// Random bytes, which do not compress unless --random-bytes-ratio is below 1
-    #[default]
-    Random,
-    /// Random capital letters, as kafka-producer-perf-test sends
-    Letters,
-    /// JSON documents that resemble orders
-    Json,
-}
-
-/// How consumers get their partitions.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Assignment {
-    /// The benchmark assigns them, and nothing is committed
-    #[default]
-    Manual,
-    /// Each subscription is a temporary consumer group that commits its offsets
-    Group,
-}
 
 /// The keys that release 0.3.0 lacks. A stored scenario omits them at their defaults, so that
 /// earlier releases can replay it.
@@ -165,7 +78,20 @@ const ADDED_KEYS: &[&str] = &[
     "assignment",
     "consumer_work_us",
     "limit",
+    "reply_topic",
+    "match",
+    "reply_match",
+    "reply_timeout_s",
+    "watch_group",
+    "key_template",
+    "value_template",
+    "csv_file",
+    "schema",
+    "key_schema",
+    "message",
 ];
+
+const APPLICATION: &str = "Your application";
 
 /// A load, in every detail. The flags override the scenario's own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, Args)]
@@ -384,6 +310,44 @@ pub struct Workload {
     /// rate=50k, duplicated=0 or bulk-load.p99=50ms; may be repeated
     #[arg(long, value_name = "FIGURE=VALUE")]
     pub limit: Vec<String>,
+    /// Time each record of --topic until your application's reply is in this topic, or in one of
+    /// several with commas
+    #[arg(long, value_name = "NAME", help_heading = APPLICATION)]
+    pub reply_topic: String,
+    /// Where a record has the unique value that its reply repeats: key, header:NAME or field:PATH
+    /// [default: key]
+    #[arg(long, value_name = "PLACE", help_heading = APPLICATION)]
+    pub r#match: String,
+    /// Where the reply has that value [default: as --match]
+    #[arg(long, value_name = "PLACE", help_heading = APPLICATION)]
+    pub reply_match: String,
+    /// A record without a reply after so many seconds is unanswered [default: 10]
+    #[arg(long = "reply-timeout", value_name = "SECONDS", value_parser = quantity::seconds)]
+    #[arg(help_heading = APPLICATION)]
+    #[serde(deserialize_with = "field::seconds")]
+    pub reply_timeout_s: u64,
+    /// Measure the lag of your application's group, without joining it
+    #[arg(long, value_name = "NAME", help_heading = APPLICATION)]
+    pub watch_group: String,
+    /// The key of each record, as for --value-template
+    #[arg(long, value_name = "TEXT|FILE", help_heading = APPLICATION)]
+    pub key_template: String,
+    /// The value of each record, with the placeholders {{seq}}, {{uuid}}, {{id}}, {{time}},
+    /// {{number 1 100}}, {{choice a,b,c}} and {{csv COLUMN}}
+    #[arg(long, value_name = "TEXT|FILE", help_heading = APPLICATION)]
+    pub value_template: String,
+    /// The rows for {{csv COLUMN}}, which the records get in turn
+    #[arg(long, value_name = "FILE", help_heading = APPLICATION)]
+    pub csv_file: String,
+    /// Encode the values with this schema of the registry; without a template they are generated
+    #[arg(long, value_name = "SUBJECT[:VERSION]", help_heading = APPLICATION)]
+    pub schema: String,
+    /// The same for the keys
+    #[arg(long, value_name = "SUBJECT[:VERSION]", help_heading = APPLICATION)]
+    pub key_schema: String,
+    /// The message of a Protobuf --schema [default: the first]
+    #[arg(long, value_name = "NAME", help_heading = APPLICATION)]
+    pub message: String,
 }
 
 /// The defaults, but for the three texts that a constant cannot hold.
@@ -446,6 +410,17 @@ const DEFAULTS: Workload = Workload {
     assignment: Assignment::Manual,
     consumer_work_us: 0,
     limit: Vec::new(),
+    reply_topic: String::new(),
+    r#match: String::new(),
+    reply_match: String::new(),
+    reply_timeout_s: 10,
+    watch_group: String::new(),
+    key_template: String::new(),
+    value_template: String::new(),
+    csv_file: String::new(),
+    schema: String::new(),
+    key_schema: String::new(),
+    message: String::new(),
 };
 
 impl Default for Workload {
@@ -474,9 +449,14 @@ impl Workload {
         #[derive(Deserialize)]
         struct Written {
             rate: Option<toml::Value>,
+            linger_ms: Option<toml::Value>,
         }
         let mut scenario: Self = parse_toml(origin, text)?;
-        if let Some(toml::Value::String(rate)) = parse_toml::<Written>(origin, text)?.rate {
+        let written: Written = parse_toml(origin, text)?;
+        if written.linger_ms.is_none() && !scenario.reply_topic.is_empty() {
+            scenario.linger_ms = 0;
+        }
+        if let Some(toml::Value::String(rate)) = written.rate {
             scenario.byte_rate = quantity::Rate::bytes_in(&rate);
         }
         scenario.settle_rate();
@@ -507,9 +487,9 @@ impl Workload {
         Duration::from_secs(self.warmup_s)
     }
 
-    /// Whether the values come from a file or a topic.
+    /// Whether the values come from a file, a topic, a template or a schema.
     pub(crate) fn has_samples(&self) -> bool {
-        !self.payload_file.is_empty() || !self.payload_topic.is_empty()
+        !self.payload_file.is_empty() || !self.payload_topic.is_empty() || self.has_own_values()
     }
 
     /// Whether each subscription is a consumer group.

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::records::PayloadFile;
 use crate::{
-    payload::PRODUCERS_MAX,
+    payload::{MIN_BYTES, PRODUCERS_MAX},
     quantity::{self, Parsed},
 };
 
@@ -27,8 +27,12 @@ const FIRST_SEARCHED_RATE: f64 = 10_000.0;
 /// The clients that share the topics if there are too many topics for clients of their own.
 const SHARED_CLIENTS: u32 = 1_000;
 
+/// The greatest weight that a size keeps. Larger ones are scaled down together.
+const WEIGHT_MAX: u64 = 10_000;
+
 /// The keys that set the load.
-const LOAD_KEYS: [&str; 14] = [
+const LOAD_KEYS: [&str; 15] = [
+    "messageSizeDistribution",
     "payloadFile",
     "useRandomizedPayloads",
     "randomBytesRatio",
@@ -46,7 +50,7 @@ const LOAD_KEYS: [&str; 14] = [
 ];
 
 /// Endings of keys, in lower case, that replace one of those with several values or name existing
-/// topics, as `messageSizeDistribution` and `existingTopicList` do.
+/// topics, as `producerRateList` and `existingTopicList` do.
 const UNSUPPORTED_ENDINGS: [&str; 2] = ["distribution", "list"];
 
 /// A workload as its file gives it: `producers` and `consumers` of the scenario are per topic.
@@ -101,6 +105,8 @@ impl WorkloadFile {
             "topics" => scenario.topics = whole(entry, 1)?,
             "partitionsPerTopic" => scenario.partitions = whole(entry, 1)?,
             "messageSize" => scenario.record_size_bytes = number(entry, quantity::bytes)?,
+            "messageSizeDistribution" if entry.text() == Ok("") => {}
+            "messageSizeDistribution" => scenario.record_sizes = sizes(entry)?,
             "subscriptionsPerTopic" => scenario.subscriptions = whole(entry, 0)?,
             "consumerPerSubscription" => scenario.consumers = whole(entry, 0)?,
             "producersPerTopic" => scenario.producers = whole(entry, 1)?,
@@ -140,6 +146,10 @@ impl WorkloadFile {
     /// As upstream, randomized payloads win over the file, which is the value of every record.
     /// Returns a notice if the file cannot be used.
     fn choose_payload(&mut self) -> Option<String> {
+        if !self.scenario.record_sizes.is_empty() {
+            self.scenario.record_size_bytes = self.scenario.mean_record_bytes();
+            self.payload_file.clear();
+        }
         if self.is_randomized {
             self.scenario.random_bytes_ratio = self.random_bytes_ratio;
             return None;
@@ -214,6 +224,33 @@ impl WorkloadFile {
             scenario.consumer_delay_s, scenario.duration_s
         )))
     }
+}
+
+/// `--record-sizes` for ranges with their weights, such as `1KB-4KB: 25`. As upstream, each range
+/// stands for its midpoint, and a KB has 1,024 bytes.
+fn sizes(entry: &Entry) -> Parsed<String> {
+    const EXPECTED: &str = "expected ranges with whole weights, such as \"256-1KB\": 70";
+    let bytes = |text: &str| {
+        let text = text.trim().to_ascii_uppercase();
+        let units = [("KB", 1 << 10), ("MB", 1 << 20), ("B", 1), ("", 1)];
+        let (digits, unit) =
+            units.into_iter().find_map(|it| Some((text.strip_suffix(it.0)?, it.1)))?;
+        digits.trim().parse::<usize>().ok()?.checked_mul(unit)
+    };
+    let class = |(range, weight): (&str, &str)| {
+        let (least, most) = range.rsplit_once('-')?;
+        let [least, most] = [bytes(least)?, bytes(most)?];
+        let weight: u32 = weight.replace('_', "").parse().ok()?;
+        (least <= most).then_some((least.midpoint(most).max(MIN_BYTES), u64::from(weight)))
+    };
+    let classes =
+        entry.pairs().and_then(|it| it.into_iter().map(class).collect::<Option<Vec<_>>>());
+    let mut classes = classes.ok_or(EXPECTED)?;
+    classes.retain(|it| it.1 > 0);
+    // Weights are often counts of real records, which may be too large to be used as they are.
+    let divisor = classes.iter().map(|it| it.1).max().ok_or(EXPECTED)?.div_ceil(WEIGHT_MAX);
+    let class = |(size, weight): &(usize, u64)| format!("{size}:{}", weight.div_ceil(divisor));
+    Ok(classes.iter().map(class).collect::<Vec<_>>().join(","))
 }
 
 /// Fails if ignoring the key `name` would run another load than the file asks for.

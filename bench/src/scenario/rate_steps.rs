@@ -1,6 +1,6 @@
 //! Rates that change in steps, such as `5k:30s,40k:10s`.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
@@ -103,6 +103,19 @@ impl Workload {
             (seconds > 0.0).then_some(seconds * step.rate)
         });
         Some(records.sum())
+    }
+
+    /// The seconds of each step until the load ends, with the number of the first step of its rate.
+    pub(super) fn seconds_of_steps(&self) -> Option<Vec<(usize, Range<u64>)>> {
+        let steps = self.steps().ok().filter(|it| !it.is_empty())?;
+        let mut end_s = 0;
+        let seconds = steps.iter().cycle().map_while(|step| {
+            let start_s = end_s;
+            end_s += Duration::from_secs_f64(step.length_s).as_secs();
+            let number = steps.iter().position(|it| it.rate == step.rate)?;
+            (start_s < self.end().as_secs()).then_some((number, start_s..end_s))
+        });
+        Some(seconds.collect())
     }
 
     /// The schedule; fails if the trace cannot be read.

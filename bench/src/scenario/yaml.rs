@@ -24,10 +24,16 @@ pub(super) struct Entry {
     line: usize,
     /// `None` for a list or a mapping, and empty for null.
     value: Option<Rc<str>>,
+    /// The names and values of a mapping, alternating. Empty for anything else.
+    members: Members,
 }
 
-/// A name or a value at the top level: its line, and its text unless it is a list or a mapping.
-type Node = (usize, Option<Rc<str>>);
+/// The texts in a mapping. One that is a list or a mapping itself is `None`.
+type Members = Vec<Option<Rc<str>>>;
+
+/// A name or a value at the top level: its line, its text unless it is a list or a mapping, and the
+/// members of a mapping.
+type Node = (usize, Option<Rc<str>>, Option<Members>);
 
 impl Entry {
     pub fn name(&self) -> &str {
@@ -38,6 +44,13 @@ impl Entry {
     pub fn text(&self) -> std::result::Result<&str, String> {
         self.value.as_deref().ok_or_else(|| "expected one value, not a list or a mapping".into())
     }
+
+    /// The names and values of a mapping that has any, and only single values.
+    pub fn pairs(&self) -> Option<Vec<(&str, &str)>> {
+        let pairs = self.members.as_chunks().0.iter();
+        let pairs = pairs.map(|[name, value]| Some((name.as_deref()?, value.as_deref()?)));
+        pairs.collect::<Option<Vec<_>>>().filter(|it| !it.is_empty())
+    }
 }
 
 impl Document {
@@ -46,7 +59,8 @@ impl Document {
         let mut document = Self { origin: origin.to_owned(), entries: Vec::new() };
         let mut nodes = document.nodes(text)?.into_iter();
         let mut lines = BTreeMap::new();
-        while let (Some((line, name)), Some((_, value))) = (nodes.next(), nodes.next()) {
+        while let (Some((line, name, _)), Some((_, value, members))) = (nodes.next(), nodes.next())
+        {
             let name = name.ok_or_else(|| document.error_at(line, EXPECTED_PAIRS))?;
             // Text from a web page may have a no-break space here, which YAML keeps.
             let name: Rc<str> = name.trim().into();
@@ -54,7 +68,12 @@ impl Document {
                 let cause = format!("{name} is already set in line {first}; remove one of them");
                 return Err(document.error_at(line, cause));
             }
-            document.entries.push(Entry { name, line, value });
+            document.entries.push(Entry {
+                name,
+                line,
+                value,
+                members: members.unwrap_or_default(),
+            });
         }
         if document.entries.is_empty() {
             return Err(ClientError::invalid(document.about("the file has no settings")));
@@ -64,12 +83,13 @@ impl Document {
 
     /// The names and values of the top level, alternating.
     fn nodes(&self, text: &str) -> Result<Vec<Node>> {
-        let (mut nodes, mut anchors, mut depth) = (Vec::new(), BTreeMap::new(), 0_usize);
+        let (mut nodes, mut anchors, mut depth) = (Vec::<Node>::new(), BTreeMap::new(), 0_usize);
         for event in Parser::new_from_str(text) {
             let (event, span) = event.map_err(|error| {
                 self.error_at(error.marker().line(), format!("invalid YAML: {}", error.info()))
             })?;
             let (line, level) = (span.start.line(), depth);
+            let members = matches!(event, Event::MappingStart(..)).then(Vec::new);
             let value = match event {
                 Event::MappingStart(..) if depth == 0 && !nodes.is_empty() => {
                     return Err(self.error_at(line, "a second YAML document; use one per file"));
@@ -98,7 +118,12 @@ impl Document {
                 0 if value.as_ref().is_some_and(|text| !text.is_empty()) => {
                     return Err(self.error_at(line, EXPECTED_PAIRS));
                 }
-                1 => nodes.push((line, value)),
+                1 => nodes.push((line, value, members)),
+                2 => nodes
+                    .last_mut()
+                    .and_then(|it| it.2.as_mut())
+                    .into_iter()
+                    .for_each(|it| it.push(value.clone())),
                 _ => {}
             }
         }

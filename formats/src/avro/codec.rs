@@ -12,11 +12,13 @@ use serde_json::Value;
 
 use super::{
     decimal,
+    invent::invent,
     model::{Field, Id, Model, Node, Type, simple},
     plain::{self, Names, numbered},
 };
 use crate::{
     Result, Source,
+    invention::Dice,
     json_text::{self, number_text, push_string},
 };
 
@@ -56,6 +58,10 @@ impl Codec {
         let datum = self.read(self.model.root(), &json_text::parse_exactly(json)?, 0)?;
         let writer = GenericDatumWriter::builder(&self.schema).validate(false).build();
         writer.and_then(|it| it.write_value_to_vec(datum)).map_err(|error| error.to_string())
+    }
+
+    pub(crate) fn invent(&self, dice: &mut Dice<'_>) -> Result<String> {
+        invent(&self.model, self.model.root(), dice, 0).map(|it| it.to_string())
     }
 
     /// `None` if `datum` is not of the type.

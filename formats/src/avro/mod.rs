@@ -4,6 +4,7 @@
 mod codec;
 mod compare;
 mod decimal;
+mod invent;
 mod model;
 mod plain;
 

@@ -41,6 +41,8 @@ pub(super) struct Node {
     pub(super) aliases: Vec<String>,
     /// The precision and the scale, if it is a decimal.
     pub(super) decimal: Option<(u32, u32)>,
+    /// The logical type of a primitive.
+    pub(super) logical: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -115,7 +117,13 @@ impl Model {
     }
 
     fn add(&mut self, kind: Type, name: &str) -> Id {
-        self.nodes.push(Node { kind, name: name.to_owned(), aliases: Vec::new(), decimal: None });
+        self.nodes.push(Node {
+            kind,
+            name: name.to_owned(),
+            aliases: Vec::new(),
+            decimal: None,
+            logical: None,
+        });
         self.nodes.len() - 1
     }
 
@@ -159,6 +167,10 @@ impl Model {
             "record" | "error" | "enum" | "fixed" => self.parse_named(object, &kind, namespace)?,
             _ => part("type")?,
         };
+        if PRIMITIVES.contains(&kind.as_str()) {
+            self.nodes[id].logical =
+                object.get("logicalType").and_then(Value::as_str).map(Into::into);
+        }
         let number = |key| object.get(key)?.as_u64()?.try_into().ok();
         if matches!(kind.as_str(), "bytes" | "fixed")
             && object.get("logicalType").is_some_and(|it| it == "decimal")

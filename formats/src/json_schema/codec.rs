@@ -5,13 +5,18 @@ use std::error::Error;
 use boon::{CompileError, Compiler, Draft, SchemaIndex, Schemas, UrlLoader};
 use serde_json::{Value, json};
 
-use super::documents::Documents;
-use crate::{Result, Source, json_text};
+use super::{documents::Documents, invent::Inventor};
+use crate::{Result, Source, invention::Dice, json_text};
 
 /// What relative references start from. Nothing is ever fetched.
 const BASE: &str = "schema://registry/";
 
+/// How often a record is invented before the schema counts as too strict. The later half of the
+/// attempts has no optional properties.
+const ATTEMPTS: usize = 200;
+
 pub(crate) struct Codec {
+    documents: Documents,
     schemas: Schemas,
     root: SchemaIndex,
 }
@@ -59,8 +64,22 @@ impl Codec {
         let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
         compiler.set_default_draft(Draft::V7);
         compiler.add_resource(BASE, documents.root().value.clone())?;
-        compiler.use_loader(Box::new(References(documents)));
-        Ok(Self { root: compiler.compile(BASE, &mut schemas)?, schemas })
+        compiler.use_loader(Box::new(References(documents.clone())));
+        Ok(Self { root: compiler.compile(BASE, &mut schemas)?, schemas, documents })
+    }
+
+    pub(crate) fn invent(&self, dice: &mut Dice<'_>) -> Result<String> {
+        let mut refusal = String::new();
+        for attempt in 0..ATTEMPTS {
+            dice.reset();
+            let mut inventor = Inventor { dice, has_optional: attempt < ATTEMPTS / 2 };
+            let value = inventor.value(vec![self.documents.root()], 0)?;
+            match self.schemas.validate(&value, self.root) {
+                Ok(()) => return Ok(value.to_string()),
+                Err(error) => refusal = one_line(&error.to_string()),
+            }
+        }
+        Err(format!("no valid record could be generated ({refusal})"))
     }
 
     pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>> {

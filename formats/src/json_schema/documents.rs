@@ -6,6 +6,7 @@ use super::children;
 use crate::{Result, Source, json_text};
 
 /// The schema itself comes first, and has no name.
+#[derive(Clone)]
 pub(super) struct Documents(Vec<(String, Value)>);
 
 /// A value in one of the documents.

@@ -3,6 +3,7 @@
 mod codec;
 mod compare;
 mod documents;
+mod invent;
 mod shape;
 
 use serde_json::Value;

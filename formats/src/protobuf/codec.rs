@@ -5,8 +5,11 @@ use prost_reflect::{
     prost::{Message, encoding},
 };
 
-use super::compile::{compile, messages_of};
-use crate::{Result, Source, without_mark};
+use super::{
+    compile::{compile, messages_of},
+    invent::invent,
+};
+use crate::{Result, Source, invention::Dice, without_mark};
 
 pub(crate) struct Codec {
     file: FileDescriptor,
@@ -36,12 +39,11 @@ impl Codec {
         let kind =
             self.take_message(&mut record).ok_or("the record names no message of the schema")?;
         let message = DynamicMessage::decode(kind, record).map_err(|error| error.to_string())?;
-        let (mut json, options) = (Vec::new(), SerializeOptions::new().skip_default_fields(false));
-        let options = options.use_proto_field_name(true);
-        let written =
-            message.serialize_with_options(&mut serde_json::Serializer::new(&mut json), &options);
-        written.map_err(|error| error.to_string())?;
-        String::from_utf8(json).map_err(|error| error.to_string())
+        to_json(&message)
+    }
+
+    pub(crate) fn invent(&self, dice: &mut Dice<'_>) -> Result<String> {
+        to_json(&invent(&self.message, dice, 0)?)
     }
 
     /// Reads a count and so many indexes, all as zigzag numbers. A count of 0 is the first message.
@@ -82,4 +84,13 @@ impl Codec {
         record.extend(message.encode_to_vec());
         Ok(record)
     }
+}
+
+fn to_json(message: &DynamicMessage) -> Result<String> {
+    let (mut json, options) = (Vec::new(), SerializeOptions::new().skip_default_fields(false));
+    let options = options.use_proto_field_name(true);
+    let written =
+        message.serialize_with_options(&mut serde_json::Serializer::new(&mut json), &options);
+    written.map_err(|error| error.to_string())?;
+    String::from_utf8(json).map_err(|error| error.to_string())
 }

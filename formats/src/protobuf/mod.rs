@@ -4,6 +4,7 @@
 mod codec;
 mod compare;
 mod compile;
+mod invent;
 mod printer;
 
 use base64::{Engine, prelude::BASE64_STANDARD};

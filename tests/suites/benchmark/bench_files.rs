@@ -285,12 +285,25 @@ fn a_scenario_file_takes_units_as_the_flags_do() {
 }
 
 #[test]
+fn a_size_distribution_becomes_the_midpoints_of_its_ranges() {
+    let text =
+        "messageSizeDistribution:\n  \"0-8\": 1\n  256-1KB: 70\n  1kb-1MB: 0\n  1KB-3KB: 29\n";
+    let load = inputs("sizes.yaml", text).expect("a workload").workload().clone();
+    assert_eq!((&*load.record_sizes, load.record_size_bytes), ("16:1,640:70,2048:29", 1_042));
+    let counts = inputs("counts.yaml", "messageSizeDistribution: {0-64: 9000000, 64-128: 4500}");
+    assert_eq!(counts.expect("a workload").workload().record_sizes, "32:10000,96:5");
+}
+
+#[test]
 fn a_key_or_rate_that_would_change_the_load_unnoticed_is_refused() {
     for (line, cause) in [
         ("producerrate: 5", "did you mean producerRate?"),
         ("partitionsPerTopics: 5", "did you mean partitionsPerTopic?"),
         ("message_size: 5", "did you mean messageSize?"),
-        ("messageSizeDistribution: {0-256: 1}", "changes the load"),
+        ("messageSizeDistribution: {256: 1}", "expected ranges"),
+        ("messageSizeDistribution: [0-256, 1]", "expected ranges"),
+        ("messageSizeDistribution: {0-256: 0}", "expected ranges"),
+        ("keySizeDistribution: {0-256: 1}", "changes the load"),
         ("producerRateList: [[0, 5]]", "changes the load"),
         ("producerRate: -1", "must be above 0"),
         ("producerRate: NaN", "must be above 0"),

@@ -1,6 +1,7 @@
 //! `millrace bench`: its loads, drivers, faults and reports.
 
 mod bench_advice;
+mod bench_application;
 mod bench_backlog;
 mod bench_capacity;
 mod bench_clients;

@@ -23,15 +23,20 @@ fn assert_passes(program: &mut Command) -> Outcome<()> {
     Ok(())
 }
 
-#[test]
-#[ignore = "long: installs Confluent's Python client"]
-fn the_python_client_uses_all_formats() -> Outcome<()> {
+/// The interpreter that has Confluent's Python client.
+pub(crate) fn install_python() -> Outcome<PathBuf> {
     let (home, list) = (install::cache("registry-python")?, clients("registry/requirements.txt"));
     install::once(&home, &fs::read_to_string(&list)?, |home| {
         install::venv(home)?;
         install::run(Command::new(home.join("bin/pip")).args(["install", "-qr"]).arg(&list))
     })?;
-    assert_passes(Command::new(home.join("bin/python")).arg(clients("registry/client.py")))
+    Ok(home.join("bin/python"))
+}
+
+#[test]
+#[ignore = "long: installs Confluent's Python client"]
+fn the_python_client_uses_all_formats() -> Outcome<()> {
+    assert_passes(Command::new(install_python()?).arg(clients("registry/client.py")))
 }
 
 #[test]

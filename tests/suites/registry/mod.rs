@@ -15,6 +15,8 @@ use millrace_tests::{
 };
 use serde_json::{Value, json};
 
+pub(crate) use self::clients::install_python;
+
 const NONE: &Value = &Value::Null;
 
 fn start() -> (Broker, Registry) {

@@ -103,6 +103,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("num_bigint", &["formats/src/avro/"]),
     ("protox", &["formats/src/protobuf/"]),
     ("prost_reflect", &["formats/src/protobuf/"]),
+    ("regex_syntax", &["formats/src/json_schema/invent.rs"]),
     ("boon", &["formats/src/json_schema/"]),
     ("serde", &["bench/src/", "formats/src/", "net/src/registry/"]),
     (
@@ -117,6 +118,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "net/src/client/registry/",
             "tests/src/registry.rs",
             "tests/suites/registry/",
+            "tests/suites/benchmark/bench_application/",
             "tools/src/cluster/plan_file.rs",
             "net/src/monitor/console/",
             "net/src/security/",
@@ -135,8 +137,16 @@ const HOMES: &[(&str, &[&str])] = &[
         ],
     ),
     ("log_facade", &["engine/src/notice.rs", "tools/src/logging/"]),
-    ("humantime", &["engine/src/text/units.rs", "tools/src/logging/", "tools/src/tier/"]),
-    ("csv", &["tools/src/csv_rows.rs", "bench/src/report/"]),
+    (
+        "humantime",
+        &[
+            "engine/src/text/units.rs",
+            "formats/src/json_schema/invent.rs",
+            "tools/src/logging/",
+            "tools/src/tier/",
+        ],
+    ),
+    ("csv", &["tools/src/csv_rows.rs", "bench/src/report/", "bench/src/templates/table.rs"]),
     ("signal_hook", &["tools/src/signal.rs"]),
     ("indicatif", &["tools/src/cluster/"]),
     (
@@ -161,6 +171,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "bench/src/accounting/prometheus.rs",
             "tests/src/registry.rs",
             "tests/suites/registry/",
+            "tests/suites/benchmark/bench_application/",
             "tests/suites/protocol/connection_tuning.rs",
             "tests/suites/protocol/fetch_watches/counters.rs",
             "tests/suites/node/monitoring/",

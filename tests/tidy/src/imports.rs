@@ -94,7 +94,7 @@ const ENGINE: [(&str, &[&str]); 30] = [
 ];
 
 /// Modules of `net` and the modules of it that each may name.
-const NET: [(&str, &[&str]); 19] = [
+const NET: [(&str, &[&str]); 20] = [
     ("limits", &[]),
     ("wire", &[]),
     ("security", &["wire", "limits"]),
@@ -104,6 +104,7 @@ const NET: [(&str, &[&str]); 19] = [
     ("handler", &["wire", "security", "route", "session", "recorder", "telemetry", "limits"]),
     ("peer", &["handler", "security", "limits"]),
     ("admin", &["security", "limits"]),
+    ("metrics_page", &["admin"]),
     ("bucket", &["security", "limits"]),
     ("telemetry", &["limits"]),
     ("recorder", &["telemetry", "wire", "limits"]),

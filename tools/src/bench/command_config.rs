@@ -1,12 +1,12 @@
 //! The client properties file of a benchmark run or a worker.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use millrace_engine::{notice, text::escape_controls};
 use millrace_net::client::security::SecuritySettings;
 
-use crate::{failure::Outcome, settings};
+use crate::{failure::Outcome, profiles::REGISTRY_SETTINGS, settings};
 
 /// How to reach a secured cluster.
 #[derive(Debug, Args)]
@@ -18,6 +18,10 @@ pub struct CommandConfig {
 }
 
 impl CommandConfig {
+    pub fn path(&self) -> Option<&Path> {
+        self.command_config.as_deref()
+    }
+
     /// Returns the file's security settings and its `bootstrap.servers`.
     pub fn read(&self) -> Outcome<(SecuritySettings, Option<String>)> {
         let (mut security, mut servers) = (SecuritySettings::default(), None);
@@ -27,7 +31,9 @@ impl CommandConfig {
         for property in &properties {
             if property.name == "bootstrap.servers" {
                 servers = Some(property.value.trim().to_owned());
-            } else if !security.set_if_known(&property.name, property.value.trim()) {
+            } else if !security.set_if_known(&property.name, property.value.trim())
+                && !REGISTRY_SETTINGS.contains(&&*property.name)
+            {
                 ignored.push(escape_controls(property.printable_name()));
             }
         }

@@ -15,8 +15,8 @@ use crate::{
 /// The answers that can be given beforehand.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct Consent {
-    /// Check the permissions and the topic, print how much would be written, and write nothing;
-    /// hosts are not contacted or checked
+    /// Check the permissions and the topic, print how much would be written and the first templated
+    /// records, and write nothing; hosts are not contacted or checked
     #[arg(long)]
     pub dry_run: bool,
     /// Do not ask on a terminal, for example before a running cluster is saturated

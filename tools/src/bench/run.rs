@@ -1,6 +1,7 @@
 //! `millrace bench run`, `sweep`, `tune`, `knee` and `replay`: loads on one or several targets, and
 //! files of what was found.
 
+mod application;
 mod interruption;
 mod replay;
 
@@ -14,13 +15,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use application::Endpoints;
 use clap::{Args, ValueEnum};
 use interruption::Interruption;
 use millrace_bench::{
     cleanup::Cleaner,
     hosts::{HostOptions, Hosts},
     report,
-    result::{Goal, Lineup, Question, RunFigures},
+    result::{Goal, Lineup, PRODUCT, Question, RunFigures},
     run::{
         Campaign, FloorWriter, PlannedLoads, Progress, Recorded, Runner, Samples, build_drivers,
         check_search, plan_tuning,
@@ -47,6 +49,10 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// it is part of the names of the saved files.
 const DEFAULT_NAME: &str = "millrace";
 
+/// Kafka keeps its disk busy with deleted topics unless it has these settings.
+const KAFKA_ADVICE: &str = "; if the broker is Kafka, start it with \
+    log.segment.delete.delay.ms=500 and log.initial.task.delay.ms=500";
+
 /// A scenario and what it is put on.
 #[derive(Debug, Args)]
 pub struct Run {
@@ -68,7 +74,7 @@ pub struct Run {
 #[derive(Debug, Args)]
 #[command(after_help = after_help())]
 pub struct Limited {
-    /// Exit with code 4 if acknowledgement latency exceeds this many ms; short for --limit
+    /// Exit with code 4 if acknowledgement or reply latency exceeds this many ms; short for --limit
     #[arg(long, value_name = "MS")]
     max_latency_ms: Option<f64>,
     /// Percentile for --max-latency-ms, such as 95 or 99.9
@@ -164,6 +170,8 @@ struct Setup {
     #[arg(long)]
     resume: bool,
     #[command(flatten)]
+    endpoints: Endpoints,
+    #[command(flatten)]
     hosts: HostOptions,
     #[command(flatten, next_help_heading = "Scenario overrides")]
     overrides: Overrides,
@@ -199,7 +207,9 @@ impl Limited {
 
     fn scenario(&mut self) -> Outcome<(Workload, Vec<String>)> {
         let (mut scenario, notices) = self.run.scenario(None)?;
-        scenario.limit.extend(self.max_latency_ms.map(|ms| format!("p{}={ms}ms", self.percentile)));
+        let figure = if scenario.reply_topic.is_empty() { "p" } else { "reply.p" };
+        let limit = |ms| format!("{figure}{}={ms}ms", self.percentile);
+        scenario.limit.extend(self.max_latency_ms.map(limit));
         Ok((scenario, notices))
     }
 }
@@ -285,7 +295,12 @@ impl Setup {
         scenario: &Workload,
         notices: &mut Vec<String>,
     ) -> Outcome<(Workload, Samples)> {
-        let (mut samples, mut scenario) = (Samples::of_files(scenario)?, scenario.clone());
+        let schemas = self.endpoints.schemas(scenario, &self.lineup, self.command_config.path())?;
+        let mut samples = Samples::of_files_and_schemas(scenario, schemas)?;
+        if self.consent.dry_run {
+            application::preview(scenario, &mut samples)?;
+        }
+        let mut scenario = scenario.clone();
         samples.complete(&mut scenario, &self.lineup)?;
         if !self.is_replay
             && let Some((notice, ids)) =
@@ -327,7 +342,7 @@ impl Setup {
         // Perhaps only a worker can reach the cluster.
         let is_early = self.hosts.has_workers() && !self.consent.dry_run;
         let mut hosts = if is_early { connect()? } else { Hosts::default() };
-        if self.broker_pid.is_some() {
+        if self.broker_pid.is_some() || self.endpoints.has_listener() {
             hosts.lead_here();
         }
         let found = loads.check_from(&mut hosts, &self.lineup, samples, campaign);
@@ -343,6 +358,7 @@ impl Setup {
         purpose: Purpose,
         mut notices: Vec<String>,
     ) -> Outcome {
+        self.check_own_records(scenario, purpose)?;
         let (ref scenario, samples) = self.sample(scenario, &mut notices)?;
         // Whatever can be refused is refused before a broker is started or an hour is spent.
         let plan = match purpose {
@@ -381,6 +397,19 @@ impl Setup {
         self.print(&written?.0)
     }
 
+    fn check_own_records(&self, scenario: &Workload, purpose: Purpose) -> Outcome {
+        let conflict = match purpose {
+            _ if !scenario.has_own_records() => return Ok(()),
+            _ if self.hosts.has_workers() || !self.lineup.workers.is_empty() => "workers",
+            _ if self.fsync_floor.is_some() => "--fsync-floor",
+            Purpose::Explore(_) => "`bench tune`, which takes --payload-file",
+            _ => return Ok(()),
+        };
+        Err(Failure::line(format!(
+            "replies, a watched group, templates and schemas do not work with {conflict}"
+        )))
+    }
+
     fn campaign(&self, scenario: &Workload) -> Outcome<Campaign> {
         let binary = self.broker_binary.as_deref().unwrap_or("".as_ref()).display();
         let cpus = if self.cpus == Cpus::Auto { "auto" } else { "shared" };
@@ -399,11 +428,13 @@ impl Setup {
 
     fn print(&self, found: &Recorded) -> Outcome {
         let busy = found.result.loads_on_a_busy_disk();
+        let mut products = found.result.targets.iter().map(|it| it.broker.get(PRODUCT));
+        let is_millrace = products.all(|it| it.is_some_and(|it| it.starts_with("Millrace")));
         if busy > 0 {
             notice!(
                 "millrace: the disk was not idle before {busy} of the loads, which may have raised \
-                 their latency; stop other programs that use it; if the broker is Kafka, start it \
-                 with log.segment.delete.delay.ms=500 and log.initial.task.delay.ms=500"
+                 their latency; stop other programs that use it{}",
+                if is_millrace { "" } else { KAFKA_ADVICE }
             );
         }
         let mut output = Output::new();
@@ -421,6 +452,7 @@ impl Setup {
         campaign: &mut Campaign,
         (hosts, go_on): (Hosts, &dyn Fn() -> bool),
     ) -> Outcome<(Recorded, bool)> {
+        let (_page, live) = self.endpoints.listen()?.unzip();
         show(match scenario.driver {
             Driver::Native => "preparing",
             _ => "preparing; a driver is built on first use, which takes a few minutes",
@@ -458,7 +490,8 @@ impl Setup {
         };
         let runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &on_progress)?;
         let runner = runner.with_fsync_floor(floor).with_samples(samples).with_cleaner(cleaner()?);
-        let found = purpose.pursue(runner.with_hosts(&hosts).with_campaign(campaign), scenario);
+        let runner = runner.with_live_figures(live).with_hosts(&hosts).with_campaign(campaign);
+        let found = purpose.pursue(runner, scenario);
         if let Err(error) = targets.iter().try_for_each(|it| it.save_logs(&self.out)) {
             notice!("millrace: cannot save the brokers' logs: {error}");
         }

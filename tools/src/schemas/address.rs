@@ -66,7 +66,8 @@ pub fn connect(
     let url =
         get(URL).or((is_local && profile.is_none()).then_some(DEFAULT_URL)).ok_or_else(|| {
             Failure::line(format!(
-                "no schema registry is set; pass --registry URL, or add {URL} to the profile"
+                "no schema registry is set; pass --registry URL, or add {URL} to the profile or to \
+                 --command-config"
             ))
         })?;
     Ok(Registry::new(RegistryClient::new(url, get(LOGIN), get(TRUSTSTORE))?))

@@ -1,6 +1,7 @@
 //! `millrace schemas`: the subjects of any registry with Confluent's API.
 
 mod address;
+mod for_bench;
 mod import;
 mod records;
 mod registry;
@@ -18,6 +19,7 @@ use self::{
 };
 pub use self::{
     address::connect,
+    for_bench::BenchSchemas,
     records::{Decoder, Encoder},
     registry::{Named, Registry},
 };

@@ -16,7 +16,7 @@ use super::{Named, Registry, printable};
 use crate::failure::{Failure, Outcome};
 
 /// The schemas that a decoder keeps, and the different warnings that it gives.
-const KEPT_MAX: usize = 1_000;
+pub(super) const KEPT_MAX: usize = 1_000;
 
 /// Turns JSON into the keys or the values of one schema.
 pub struct Encoder {
@@ -33,10 +33,20 @@ impl Encoder {
         Ok(Self { id, codec: Codec::for_writing(&source, message).map_err(|it| unusable(&it))? })
     }
 
+    pub(super) fn codec(&self) -> &Codec {
+        &self.codec
+    }
+
     /// The error says why `json` does not fit the schema.
     pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, String> {
         let json = str::from_utf8(json).map_err(|_| "it is not UTF-8")?;
         Ok(Frame::encode(self.id, &self.codec.encode(json)?))
+    }
+}
+
+impl fmt::Debug for Encoder {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "Encoder({})", self.id)
     }
 }
 
@@ -113,9 +123,7 @@ impl State {
 
     fn codec(&mut self, id: SchemaId) -> Outcome<&Result<Codec, String>> {
         if !self.codecs.contains_key(&id) {
-            let kind = if matches!(id, SchemaId::Guid(_)) { "guids" } else { "ids" };
-            let found = self.registry.source(&format!("/schemas/{kind}/{id}"))?;
-            let codec = found.map_err(|it| it.to_string()).and_then(|it| Codec::for_reading(&it.1));
+            let codec = self.registry.codec(id)?;
             if self.codecs.len() >= KEPT_MAX {
                 self.codecs.clear();
             }

@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
 use millrace_engine::text::escape_controls;
-use millrace_formats::Source;
-use millrace_net::client::registry::{RegistryClient, escape};
+use millrace_formats::{Codec, Source};
+use millrace_net::client::registry::{RegistryClient, SchemaId, escape};
 use serde_json::Value;
 
 use crate::failure::{Failure, Outcome};
@@ -145,6 +145,13 @@ impl Registry {
         let mut source = Source::new(type_of(&schema), text_of(&schema, "schema"));
         let imported = self.import(&schema, &mut source, &mut BTreeSet::new())?;
         Ok(imported.map(|()| (schema, source)))
+    }
+
+    /// The codec that reads the records of `id`, or why that schema gives none.
+    pub fn codec(&mut self, id: SchemaId) -> Outcome<Result<Codec, String>> {
+        let kind = if matches!(id, SchemaId::Guid(_)) { "guids" } else { "ids" };
+        let found = self.source(&format!("/schemas/{kind}/{id}"))?;
+        Ok(found.map_err(|it| it.to_string()).and_then(|it| Codec::for_reading(&it.1)))
     }
 
     fn import(

@@ -5,6 +5,7 @@
 
 mod foreign;
 mod native;
+mod own_records;
 mod process;
 mod settings;
 mod shared;

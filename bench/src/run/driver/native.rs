@@ -6,9 +6,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{consumer::Consumer, error::Result, producer::DirectProducer};
+use millrace_net::client::{
+    consumer::Consumer,
+    error::{ClientError, Result},
+    producer::DirectProducer,
+};
 
-use super::{Arrival, Consuming, Equipment, Producing};
+use super::{Arrival, Consuming, Equipment, Producing, own_records::OwnRecords};
 use crate::{
     allocator::keep_freed_memory,
     payload::Stamp,
@@ -33,11 +37,19 @@ const UNATTENDED_MAX: Duration = Duration::from_micros(100);
 pub struct Writer {
     producer: DirectProducer<(Stamp, Duration)>,
     stamper: Stamper,
+    /// It replaces the stamper in a load without stamps.
+    own: Option<OwnRecords>,
     polled_at: Instant,
 }
 
 /// Connects producer `number`.
 pub fn producer(Equipment { job, records, .. }: Equipment<'_>, number: u32) -> Result<Writer> {
+    let own = job.local.application.clone().map(|it| OwnRecords::new(it, records.clone()));
+    if job.scenario.has_own_records() && own.is_none() {
+        return Err(ClientError::invalid(
+            "a worker cannot send templated records or await replies",
+        ));
+    }
     let config = job.scenario.producer(&job.servers)?;
     let security = job.scenario.producer_security().build()?;
     let level = job.scenario.compression_level(&config)?;
@@ -47,6 +59,7 @@ pub fn producer(Equipment { job, records, .. }: Equipment<'_>, number: u32) -> R
     Ok(Writer {
         producer,
         stamper: Stamper::new(records.clone(), job.run),
+        own,
         polled_at: Instant::now(),
     })
 }
@@ -70,6 +83,10 @@ impl Producing for Writer {
             let stamp = Stamp { producer, sequence, due };
             let mut now = self.wait_until(now, clock.start() + due, share)?;
             let ticket = (stamp, clock.at(now));
+            if let Some(own) = self.own.as_mut().filter(|_| !share.is_stopped()) {
+                let bytes = own.make(stamp)? as u64;
+                share.handed.value_bytes += if due >= job.scenario.warmup() { bytes } else { 0 };
+            }
             while !share.is_stopped() && !self.offer(now, ticket)? {
                 now = self.poll(now + POLL, share)?;
             }
@@ -86,7 +103,10 @@ impl Producing for Writer {
 
 impl Writer {
     fn offer(&mut self, now: Instant, ticket: (Stamp, Duration)) -> Result<bool> {
-        let (key, value, headers) = self.stamper.record(ticket.0);
+        let (key, value, headers) = match &self.own {
+            Some(own) => own.record(ticket.0),
+            None => self.stamper.record(ticket.0),
+        };
         self.producer.offer_with_headers(now, key, value, &headers, ticket)
     }
 

@@ -184,6 +184,7 @@ fn lead(
     let load = measurement::measure(
         (&scenario, &samples),
         (&Target::from_place(target, brokers), may_be_small),
+        Default::default(),
         cleaner,
         &mut client_sets,
         &mut |at, records_per_s| {

@@ -16,11 +16,12 @@ use page::Page;
 
 use crate::cluster::cluster_shapes::sandbox::{self, Sandbox};
 
-const PAGES: [&str; 19] = [
+const PAGES: [&str; 20] = [
     "README.md",
     "docs/cluster.md",
     "docs/durability.md",
     "docs/known-issues.md",
+    "docs/load-testing.md",
     "docs/migration.md",
     "docs/operations.md",
     "docs/queues.md",
@@ -165,6 +166,11 @@ fn queues() {
 #[ignore = "long: rebuilds a quorum; needs a loop device and mkfs.ext4"]
 fn recovery() {
     run_page("docs/recovery.md");
+}
+
+#[test]
+fn load_testing() {
+    run_page("docs/load-testing.md");
 }
 
 #[test]

@@ -97,12 +97,26 @@ impl Replay {
     /// A result may come from anyone, so it does not decide which of the user's data is sent.
     fn check_samples(&self, scenario: &Workload) -> Outcome {
         let is_given = |key| self.setup.overrides.is_given(key);
+        let texts = [
+            ("key_template", &scenario.key_template),
+            ("value_template", &scenario.value_template),
+            ("csv_file", &scenario.csv_file),
+        ];
+        if let Some((key, _)) = texts.iter().find(|it| !it.1.is_empty() && !is_given(it.0)) {
+            return Err(Failure::line(format!(
+                "a result holds no template and no CSV file; pass --{} again",
+                key.replace('_', "-")
+            )));
+        }
         let mut points = scenario.points()?.into_iter().map(|it| it.1);
         let is_foreign = |it: Workload| {
             !it.payload_file.is_empty() && !is_given("payload_file")
                 || !it.payload_topic.is_empty() && !is_given("payload_topic")
         };
-        if points.any(is_foreign) {
+        let varies_texts = |it: &Workload| {
+            [&it.key_template, &it.value_template, &it.csv_file] != texts.map(|it| it.1)
+        };
+        if points.any(|it| varies_texts(&it) || is_foreign(it)) {
             return Err(Failure::line(
                 "a replay reads no file and no topic that the result names; pass --payload-file or \
                  --payload-topic again, or choose a --payload",

@@ -1,0 +1,108 @@
+//! Reads the reply topics from their ends, without a group, and finds the record of each reply.
+
+use std::{sync::Arc, time::Duration};
+
+use millrace_net::client::{
+    admin::{Admin, OffsetSpec},
+    consumer::{Consumer, RecordView},
+    error::Result,
+    registry::Frame,
+};
+
+use crate::{
+    run::job::Job,
+    templates::{Identity, Place, Schemas},
+    topic,
+};
+
+/// The longest wait for replies before the timeouts are looked at.
+const POLL: Duration = Duration::from_millis(50);
+
+/// The index of the record that a reply answers, if it is of this load. The error says why the
+/// reply lacks the place to match by, and quotes nothing of it.
+pub type Found = std::result::Result<Option<u64>, String>;
+
+/// A partition of a reply topic, and where it ended before the load.
+pub type Start = (String, i32, i64);
+
+pub fn starts(admin: &mut Admin, job: &Job) -> Result<Vec<Start>> {
+    let mut starts = Vec::new();
+    for name in job.scenario.reply_topics() {
+        let partitions = topic::existing_partitions(admin, "--reply-topic", name)?;
+        let ends = topic::offsets(admin, name, &partitions, OffsetSpec::Latest)?;
+        starts.extend(ends.into_iter().map(|(partition, end)| (name.to_owned(), partition, end)));
+    }
+    starts.sort_unstable();
+    starts.dedup_by(|next, first| (&next.0, next.1) == (&first.0, first.1));
+    Ok(starts)
+}
+
+/// How replies lead to their records.
+#[derive(Clone)]
+pub struct Matcher {
+    pub identity: Identity,
+    pub place: Place,
+    pub schemas: Option<Arc<dyn Schemas>>,
+}
+
+impl Matcher {
+    fn find(&self, record: &RecordView<'_>) -> Found {
+        let find = |bytes: &[u8]| self.identity.find(bytes);
+        match &self.place {
+            Place::Key => {
+                let as_it_is = find(record.key.ok_or("it has no key")?);
+                // A string stays readable in every format, but a number does not.
+                let decoded = || find(self.decode(&Frame::of_key(record)?).ok()?.as_bytes());
+                Ok(as_it_is.or_else(decoded))
+            }
+            Place::Header(name) => {
+                let own = record.headers.filter(|it| it.0 == name.as_bytes());
+                let mut values = own.filter_map(|it| it.1).peekable();
+                values.peek().ok_or("it lacks the header")?;
+                Ok(values.find_map(find))
+            }
+            Place::Field(path) => {
+                let value = record.value.ok_or("it has no value")?;
+                let field = match Frame::of_value(record) {
+                    Some(frame) => match path.text_in(&frame.data()) {
+                        None => path.text_in(self.decode(&frame)?.as_bytes()),
+                        of_json_schema => of_json_schema,
+                    },
+                    None => path.text_in(value),
+                };
+                Ok(find(field.ok_or("its value is no JSON, or lacks the field")?.as_bytes()))
+            }
+        }
+    }
+
+    fn decode(&self, frame: &Frame<'_>) -> std::result::Result<String, String> {
+        self.schemas.as_ref().ok_or("it has a schema, so pass --registry")?.decode(frame)
+    }
+}
+
+/// The consumer of some partitions of the reply topics.
+pub struct Reader {
+    consumer: Consumer,
+    matcher: Matcher,
+}
+
+impl Reader {
+    pub fn connect(job: &Job, starts: &[Start], matcher: Matcher) -> Result<Self> {
+        let mut config = job.scenario.consumer(&job.servers)?;
+        config.allow_auto_create_topics = false;
+        let mut consumer =
+            Consumer::connect_secured(config, &job.scenario.consumer_security().build()?)?;
+        consumer.assign(&Vec::from_iter(starts.iter().map(|it| (it.0.as_str(), it.1))));
+        for (topic, partition, offset) in starts {
+            consumer.seek(topic, *partition, *offset)?;
+        }
+        // This connects to the leaders. No record of the load exists yet.
+        consumer.poll_each(Duration::ZERO, &mut |_| {})?;
+        Ok(Self { consumer, matcher })
+    }
+
+    /// Adds the next replies to `found`.
+    pub fn poll(&mut self, found: &mut Vec<Found>) -> Result<()> {
+        self.consumer.poll_each(POLL, &mut |record| found.push(self.matcher.find(record))).map(drop)
+    }
+}

@@ -1,0 +1,130 @@
+//! The figures of the running load in Prometheus's text format. They start anew with each load.
+
+use std::{
+    fmt::Write,
+    sync::{Mutex, PoisonError},
+};
+
+use super::{
+    client_set::{ClientSet, Status},
+    job::Job,
+};
+use crate::latency::Distribution;
+
+/// The upper bounds of a histogram's buckets, in microseconds.
+const BOUNDS_US: [f64; 20] = [
+    100.0, 200.0, 500.0, 1e3, 2e3, 3e3, 5e3, 1e4, 2e4, 3e4, 5e4, 1e5, 2e5, 3e5, 5e5, 1e6, 2e6, 5e6,
+    1e7, 6e7,
+];
+
+/// The latest page of metrics, which a runner replaces each second.
+#[derive(Debug, Default)]
+pub struct LiveFigures {
+    /// The name of the target under load.
+    target: Mutex<String>,
+    page: Mutex<String>,
+}
+
+struct Page {
+    label: String,
+    text: String,
+}
+
+impl Page {
+    fn head(&mut self, name: &str, kind: &str, help: &str) {
+        let _a_string_takes_all = write!(
+            self.text,
+            "# HELP millrace_bench_{name} {help}\n# TYPE millrace_bench_{name} {kind}\n"
+        );
+    }
+
+    fn line(&mut self, name: &str, more_labels: &str, value: f64) {
+        let _a_string_takes_all =
+            writeln!(self.text, "millrace_bench_{name}{{{}{more_labels}}} {value}", self.label);
+    }
+
+    fn value(&mut self, name: &str, help: &str, value: f64) {
+        self.head(name, if name.ends_with("_total") { "counter" } else { "gauge" }, help);
+        self.line(name, "", value);
+    }
+
+    fn histogram(&mut self, name: &str, help: &str, latency: &Distribution) {
+        self.head(name, "histogram", help);
+        let rows = latency.rows(&[&[0.0], &BOUNDS_US[..]].concat());
+        let bounds = BOUNDS_US.iter().map(|us| (us / 1e6).to_string()).chain(["+Inf".to_owned()]);
+        let mut count = 0;
+        for (bound, row) in bounds.zip(rows) {
+            count += row;
+            self.line(&format!("{name}_bucket"), &format!(",le=\"{bound}\""), count as f64);
+        }
+        let sum_s = latency.quantiles().mean.as_secs_f64() * count as f64;
+        self.line(&format!("{name}_sum"), "", sum_s);
+        self.line(&format!("{name}_count"), "", count as f64);
+    }
+
+    fn application(&mut self, job: &Job) {
+        let Some(application) = &job.local.application else { return };
+        let counts = |it: &super::application::Replies| {
+            (it.latency.clone(), [it.unanswered, it.repeated, it.late].map(|it| it as f64))
+        };
+        if let Some((latency, [unanswered, repeated, late])) = application.with_replies(counts) {
+            self.histogram("reply_latency_seconds", "From a due time to the reply.", &latency);
+            self.value("unanswered_records_total", "Records without a reply in time.", unanswered);
+            self.value("repeated_replies_total", "Further replies to a record.", repeated);
+            self.value("late_replies_total", "Replies after the timeout.", late);
+        }
+        let Some(lag) = application.latest_lag() else { return };
+        self.value("lag_records", "The lag of the watched group.", lag.records as f64);
+        if let Some(seconds) = lag.seconds {
+            self.value("lag_seconds", "The age of its oldest waiting record.", seconds);
+        }
+    }
+}
+
+impl LiveFigures {
+    /// The page, which is empty until the first load has started.
+    #[must_use]
+    pub fn page(&self) -> String {
+        self.page.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(super) fn begin(&self, target: &str) {
+        target.clone_into(&mut self.target.lock().unwrap_or_else(PoisonError::into_inner));
+    }
+
+    /// Takes the figures of a second in which `rate` records were acknowledged.
+    pub(super) fn note(
+        &self,
+        job: &Job,
+        clients: &[Box<dyn ClientSet>],
+        status: &Status,
+        rate: u64,
+    ) {
+        let target = self.target.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let target = target.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+        let mut page = Page { label: format!("target=\"{target}\""), text: String::new() };
+        let [mut ack, mut end_to_end] = [Distribution::new(), Distribution::new()];
+        for checkpoint in clients.iter().filter_map(|it| it.latest_checkpoint()) {
+            ack.add(checkpoint.ack_latency());
+            end_to_end.add(checkpoint.end_to_end_latency());
+        }
+        page.value("records_per_second", "Records acknowledged in the last second.", rate as f64);
+        page.value(
+            "acknowledged_records_total",
+            "Records acknowledged.",
+            status.acknowledged as f64,
+        );
+        page.histogram("ack_latency_seconds", "From a due time to the acknowledgement.", &ack);
+        if job.subscriptions() > 0 {
+            let delivered = status.delivered as f64;
+            page.value("delivered_records_total", "Records that the consumers got.", delivered);
+            page.histogram(
+                "end_to_end_latency_seconds",
+                "From a due time to a consumer.",
+                &end_to_end,
+            );
+        }
+        page.application(job);
+        *self.page.lock().unwrap_or_else(PoisonError::into_inner) = page.text;
+    }
+}

@@ -1,0 +1,150 @@
+//! The settings of a load for the user's own application: its replies, its group and its records.
+
+use std::{ops::Range, time::Duration};
+
+use millrace_engine::text::escape_controls;
+use millrace_net::client::error::{ClientError, Result};
+
+use super::{Assignment, Driver, Mode, Pattern, Workload};
+use crate::{settings::first_broken, templates::Place};
+
+/// A ramp or a trace is judged in so many parts, unless they would be too short.
+const PARTS: u64 = 10;
+
+/// The shortest part in which a growing reply latency is seen.
+const PART_MIN_S: u64 = 3;
+
+/// The same for a group's lag, which is three commits of a consumer with Kafka's defaults.
+pub(crate) const LAG_PART_MIN_S: u64 = 15;
+
+impl Workload {
+    /// Whether the load measures an application, by its replies or by its group.
+    #[must_use]
+    pub fn has_application(&self) -> bool {
+        !self.reply_topic.is_empty() || !self.watch_group.is_empty()
+    }
+
+    /// Whether the records hold only what the user has asked for, so that they have no stamp.
+    #[must_use]
+    pub fn has_own_records(&self) -> bool {
+        self.has_application()
+            || self.has_own_values()
+            || [&self.key_template, &self.key_schema, &self.csv_file]
+                .iter()
+                .any(|it| !it.is_empty())
+    }
+
+    /// Whether the values come from a template or a schema.
+    pub(crate) fn has_own_values(&self) -> bool {
+        !self.value_template.is_empty() || !self.schema.is_empty()
+    }
+
+    /// Whether the topics must exist, because an application reads and writes them. Replies from
+    /// the load's own topic need no application.
+    pub(crate) fn needs_existing_topics(&self) -> bool {
+        !self.watch_group.is_empty() || self.reply_topics().any(|it| it != self.topic)
+    }
+
+    pub(crate) fn reply_topics(&self) -> impl Iterator<Item = &str> {
+        self.reply_topic.split(',').map(str::trim).filter(|it| !it.is_empty())
+    }
+
+    pub(crate) fn reply_timeout(&self) -> Duration {
+        Duration::from_secs(self.reply_timeout_s)
+    }
+
+    /// Where a record and where its reply have the unique value, if the load has replies.
+    pub(crate) fn match_places(&self) -> Result<Option<(Place, Place)>> {
+        let parse = |flag: &str, text: &str| {
+            Place::parse(text).map_err(|expected| {
+                ClientError::invalid(escape_controls(&format!("{flag} {text}: {expected}")))
+            })
+        };
+        let in_reply = if self.reply_match.is_empty() { &self.r#match } else { &self.reply_match };
+        let places = (parse("--match", &self.r#match)?, parse("--reply-match", in_reply)?);
+        Ok((!self.reply_topic.is_empty()).then_some(places))
+    }
+
+    pub(super) fn validate_application(&self) -> Result<()> {
+        let place = self.match_places()?.map(|it| it.0);
+        let has_own_key = !self.key_template.is_empty() || !self.key_schema.is_empty();
+        first_broken(&[
+            (
+                place.is_some() || self.r#match.is_empty() && self.reply_match.is_empty(),
+                "--match and --reply-match need --reply-topic",
+            ),
+            (self.message.is_empty() || !self.schema.is_empty(), "--message needs --schema"),
+            (
+                !self.has_application() || !self.topic.is_empty(),
+                "--reply-topic and --watch-group need --topic, which the application reads",
+            ),
+            (place.is_none() || self.reply_topics().count() > 0, "--reply-topic names no topic"),
+            (place.is_none() || self.consumers > 0, "--reply-topic needs --consumers 1 or more"),
+            ((1..=3_600).contains(&self.reply_timeout_s), "--reply-timeout must be 1 s to 1 hour"),
+            (
+                self.mode != Mode::Sustainable
+                    || !self.has_application()
+                    || self.duration_s >= self.shortest_part_s(),
+                "a backlog shows only in a longer load; raise --duration to 3 s for replies, or to \
+                 15 s for a group's lag",
+            ),
+            (
+                self.keys == 0 || place != Some(Place::Key),
+                "replies are matched by a unique key; remove --keys, or pass --match header:NAME \
+                 or field:PATH",
+            ),
+            (
+                self.keys == 0 || !has_own_key,
+                "the template gives the keys; remove --keys, and write {{number 1 100}} in it",
+            ),
+            (
+                self.has_own_values() || !matches!(place, Some(Place::Field(_))),
+                "--match field:PATH needs --value-template or --schema",
+            ),
+            (
+                !self.has_own_values()
+                    || self.payload_file.is_empty() && self.payload_topic.is_empty(),
+                "--value-template and --schema give the values; remove --payload-file and \
+                 --payload-topic",
+            ),
+        ])?;
+        let conflicts = [
+            (self.driver != Driver::Native, "another --driver than native"),
+            (self.is_shaped(), "--batch-records"),
+            (self.has_transactions(), "transactions"),
+            (!self.faults.is_empty(), "faults or events"),
+            (self.consumer_delay_s > 0, "--consumer-delay"),
+            (self.assignment == Assignment::Group || self.is_queue(), "a group of its own"),
+        ];
+        conflicts.iter().find(|it| it.0 && self.has_own_records()).map_or(Ok(()), |(_, what)| {
+            Err(ClientError::invalid(format!(
+                "a load with replies, a watched group, templates or schemas cannot have {what}"
+            )))
+        })
+    }
+
+    fn shortest_part_s(&self) -> u64 {
+        if self.reply_topic.is_empty() { LAG_PART_MIN_S } else { PART_MIN_S }
+    }
+
+    /// The measured seconds until `end_s`, in parts of about one rate. Parts with the same number
+    /// are the same step of `--rate-steps`.
+    pub(crate) fn parts_by_rate(&self, end_s: u64) -> Vec<(usize, Range<u64>)> {
+        let is_paced = self.mode != Mode::Saturate;
+        let mut parts = self.seconds_of_steps().filter(|_| is_paced).unwrap_or_else(|| {
+            let changes = is_paced && [Pattern::Ramp, Pattern::Trace].contains(&self.arrivals);
+            let count = if changes {
+                (self.duration_s / self.shortest_part_s()).clamp(1, PARTS)
+            } else {
+                1
+            };
+            let start = |part: u64| self.warmup_s + self.duration_s * part / count;
+            (0..count).map(|part| start(part)..start(part + 1)).enumerate().collect()
+        });
+        for (_, seconds) in &mut parts {
+            *seconds = seconds.start.max(self.warmup_s)..seconds.end.min(end_s);
+        }
+        parts.retain(|it| !it.1.is_empty());
+        parts
+    }
+}

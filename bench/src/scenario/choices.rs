@@ -1,0 +1,97 @@
+//! The settings of a scenario that have a fixed list of values.
+
+use std::{fmt, time::Duration};
+
+use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
+
+/// How the load is put on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Mode {
+    /// On a fixed schedule, however the broker responds (open loop)
+    #[default]
+    Paced,
+    /// As fast as the broker accepts records (closed loop); measures maximum throughput, not
+    /// latency
+    Saturate,
+    /// Search from --rate for the highest rate that builds no backlog, then measure at that rate
+    Sustainable,
+}
+
+/// What an acknowledgement is to mean.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Durability {
+    /// The broker's default
+    #[default]
+    Broker,
+    /// Acknowledged after fsync (flush.messages=1)
+    Flushed,
+    /// Acknowledged before fsync
+    Written,
+}
+
+/// Which client puts the load on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Driver {
+    /// Millrace's built-in client
+    #[default]
+    Native,
+    /// librdkafka, built on first use with cargo, make and a C compiler
+    Librdkafka,
+    /// Apache Kafka's Java client, downloaded on first use with Maven; needs JDK 17
+    Java,
+}
+
+impl fmt::Display for Driver {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
+    }
+}
+
+/// How the load generator waits for the next record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Pacer {
+    /// Sleep, which adds a few microseconds of delay and uses no CPU
+    #[default]
+    Sleep,
+    /// Busy-wait for the last 100 microseconds; needs one core per producer
+    Spin,
+}
+
+impl Pacer {
+    /// How long before a record is due it is awake.
+    #[must_use]
+    pub fn spin(self) -> Duration {
+        Duration::from_micros(if self == Self::Spin { 100 } else { 0 })
+    }
+}
+
+/// What the values of records hold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Content {
+    /// Random bytes, which do not compress unless --random-bytes-ratio is below 1
+    #[default]
+    Random,
+    /// Random capital letters, as kafka-producer-perf-test sends
+    Letters,
+    /// JSON documents that resemble orders
+    Json,
+}
+
+/// How consumers get their partitions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Assignment {
+    /// The benchmark assigns them, and nothing is committed
+    #[default]
+    Manual,
+    /// Each subscription is a temporary consumer group that commits its offsets
+    Group,
+}

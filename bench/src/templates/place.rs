@@ -1,0 +1,54 @@
+//! Where a record or its reply has the unique value: `key`, `header:NAME` or `field:PATH`.
+
+use serde_json::Value;
+
+use crate::quantity::Parsed;
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Place {
+    Key,
+    Header(String),
+    Field(Path),
+}
+
+/// The names and array indexes that lead to a field. Without any, it is the whole document.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Path(Vec<String>);
+
+impl Place {
+    pub fn parse(text: &str) -> Parsed<Self> {
+        match text.split_once(':').unwrap_or((text, "")) {
+            ("" | "key", "") => Ok(Self::Key),
+            ("header", name) if !name.is_empty() => Ok(Self::Header(name.to_owned())),
+            ("field", path) if !path.is_empty() => {
+                let steps = path.trim_start_matches('$').split(['.', '[', ']']);
+                Ok(Self::Field(Path(steps.filter(|it| !it.is_empty()).map(Into::into).collect())))
+            }
+            _ => Err("expected key, header:NAME or field:PATH, such as field:order.id".to_owned()),
+        }
+    }
+}
+
+impl Path {
+    /// The field as text, if `json` has it.
+    pub fn text_in(&self, json: &[u8]) -> Option<String> {
+        let mut document = serde_json::from_slice(json).ok()?;
+        Some(self.field(&mut document)?.to_string())
+    }
+
+    pub fn field<'v>(&self, document: &'v mut Value) -> Option<&'v mut Value> {
+        self.0.iter().try_fold(document, |value, step| child(value, step))
+    }
+}
+
+/// Avro's JSON wraps a union's value in an object that names its type, which a path leaves out.
+fn child<'v>(value: &'v mut Value, step: &str) -> Option<&'v mut Value> {
+    match value {
+        Value::Array(items) => items.get_mut(step.parse::<usize>().ok()?),
+        Value::Object(members) => match members.len() == 1 && !members.contains_key(step) {
+            true => child(members.values_mut().next()?, step),
+            false => members.get_mut(step),
+        },
+        _ => None,
+    }
+}

@@ -1,0 +1,128 @@
+//! Templates and tables, without a broker or a registry.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::*;
+
+fn render(text: &str, table: &Table, index: u64) -> std::result::Result<String, String> {
+    let mut draw = draw(Identity::new(7), 1, index);
+    let mut out = String::new();
+    Template::guessed(text, table, &mut draw)?.push(&mut draw, &mut out);
+    Ok(out)
+}
+
+fn plain(text: &str, index: u64) -> String {
+    render(text, &Table::default(), index).expect(text)
+}
+
+#[test]
+fn a_unique_value_leads_back_to_its_record_and_only_in_its_own_load() {
+    let mut random = Random::new(1);
+    for _ in 0..2_000 {
+        let [own, other] = [random.draw(), random.draw()].map(Identity::new);
+        let index = random.draw() >> (24 + random.below(40));
+        let mut uuid = String::new();
+        own.push_uuid(index, random.draw(), &mut uuid);
+        assert!(uuid.len() == 36 && &uuid[14..15] == "4" && "89ab".contains(&uuid[19..20]));
+        let id = own.id(index);
+        assert!(id < 1 << 53);
+        for text in [format!("x-{uuid}!"), uuid.to_uppercase(), format!("{{\"n\":12,\"id\":{id}}}")]
+        {
+            assert_eq!(own.find(text.as_bytes()), Some(index), "{text}");
+            assert!(other.find(text.as_bytes()).is_none_or(|it| it != index), "{text}");
+        }
+        assert_eq!(own.find(&id.to_be_bytes()), Some(index));
+        let noise = Vec::from_iter((0..random.below(80)).map(|_| b"0a-\xff"[random.below(4)]));
+        assert_eq!(own.find(&noise), None);
+    }
+}
+
+#[test]
+fn each_placeholder_gives_its_kind_of_value() {
+    assert_eq!(
+        plain("{{seq}} {{ seq -5 }} {{number 7 7}} {{number -0.05 -0.05}}", 2),
+        "3 -3 7 -0.05"
+    );
+    let all = |text: &str| BTreeSet::from_iter((0..200).map(|index| plain(text, index)));
+    assert_eq!(Vec::from_iter(all("{{number 0.9 1.1}}")), ["0.9", "1.0", "1.1"]);
+    assert_eq!(Vec::from_iter(all("{{choice a, b c}}{{choice ,|}}")), ["a", "a,", "b c", "b c,"]);
+    assert_eq!(all("{{number -9223372036854775808 9223372036854775807}}").len(), 200);
+    let uuids = plain("{{uuid}} {{uuid}} {{uuid customer}}", 0);
+    assert!(uuids[..36] == uuids[37..73] && uuids[..36] != uuids[74..], "{uuids}");
+    let times = plain("{{time}} {{time s}} {{time ms}} {{time us}}", 0);
+    assert_eq!(Vec::from_iter(times.split(' ').map(str::len)), [24, 10, 13, 16], "{times}");
+}
+
+#[test]
+fn json_stays_valid_whatever_a_cell_holds_and_other_text_is_not_escaped() {
+    let cell = "a \"b\" \\ \n\t\u{1} é {{seq}}";
+    let file = format!("text,flag\n\"{}\",TRUE\n", cell.replace('"', "\"\""));
+    let table = Table::parse(&file, &["text", "flag"]).expect("a table");
+    let text = r#"{"a\"": "<{{csv text}}>", "b": {{csv flag}}, "c": {"d": {{uuid}}}}"#;
+    let json: Value = serde_json::from_str(&render(text, &table, 0).expect(text)).expect("JSON");
+    assert_eq!((&json["a\""], &json["b"]), (&format!("<{cell}>").into(), &true.into()));
+    assert!(json["c"]["d"].is_string());
+    assert_eq!(render("[INFO] \"{{csv text}}\"", &table, 0), Ok(format!("[INFO] \"{cell}\"")));
+}
+
+#[test]
+fn a_mistake_in_a_template_is_named_with_its_line() {
+    let table = Table::parse("price;zip\n1;2\n12,50;007\n", &["price", "zip"]).expect("a table");
+    for (text, cause) in [
+        ("a\n{{seq", "line 2: a placeholder lacks"),
+        ("{{number 5 1}}", "the least and the greatest"),
+        ("{{time days}}", "s, ms or us"),
+        ("{\n\"a\": 1,\n}", "line 3: the template does not give valid JSON"),
+        ("{\"a\": {{choice x,y}}}", "put the placeholder in quotes"),
+        ("{\"a\": {{csv price}}}", "line 3 of --csv-file, the price 12,50"),
+        ("{\"a\": {{csv zip}}}", "put the placeholder in quotes"),
+    ] {
+        let refusal = render(text, &table, 0).expect_err(text);
+        assert!(refusal.contains(cause), "{refusal}");
+    }
+}
+
+#[test]
+fn a_table_is_read_as_people_save_it() {
+    let column = |text: &str| {
+        let table = Table::parse(text, &["name"])?;
+        Ok::<_, String>(Vec::from_iter(table.column("name").map(|it| it.1)).join("/"))
+    };
+    for text in [
+        "id,name\n1,Ann\n2,\"Bob, Jr.\"\n",
+        "sep=;\nid;Name;\n1;Ann;\n;;\n2;Bob, Jr.;",
+        "Customers\n\nid\t name \n1\tAnn\nid\t name \n2\tBob, Jr.\n",
+        "name|id\nAnn|1\nBob, Jr.|2\n",
+        "name\nAnn\nBob, Jr.\n",
+    ] {
+        assert_eq!(column(text).as_deref(), Ok("Ann/Bob, Jr."), "{text}");
+    }
+    for (text, cause) in [
+        ("id,nmae\n1,a\n", "no header has the columns name"),
+        ("id,name\n", "no row"),
+        ("id,name\n\n1,a,b\n", "line 3: the row has more cells"),
+        ("id,name\n1\n", "line 2: the row has fewer cells"),
+        ("id,name\n1,\"a\n2,b\n", "line 2: a quote is not closed"),
+        ("name,name\n1,a\n", "two columns"),
+    ] {
+        assert!(column(text).is_err_and(|it| it.contains(cause)), "{text}: {:?}", column(text));
+    }
+}
+
+#[test]
+fn no_text_makes_a_template_or_a_table_panic() {
+    let pieces =
+        ["{{", "}}", "{", "}", "\"", "\\", "csv a", "a", ",", "\n", "number 1 2", "é", "[", " "];
+    let mut random = Random::new(3);
+    let mut accepted = 0;
+    for _ in 0..20_000 {
+        let text =
+            String::from_iter((0..random.below(9)).map(|_| pieces[random.below(pieces.len())]));
+        let table = Table::parse(&text, &["a"]).or_else(|_| Table::parse("a\n1", &["a"]));
+        let is_known = template::columns(&text).is_ok_and(|it| it.iter().all(|it| it == "a"));
+        accepted += u32::from(is_known && render(&text, &table.expect("a table"), 5).is_ok());
+    }
+    assert!(accepted > 1_000, "{accepted}");
+}
