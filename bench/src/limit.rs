@@ -9,7 +9,7 @@ use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
 
 use crate::{
-    latency::{self, BEYOND_MIN, Distribution},
+    latency::{self, BEYOND_MIN, CAP, Distribution},
     quantity::{self, Parsed, Rate},
     report::units,
     result::{LimitCheck, TargetFigures},
@@ -187,6 +187,12 @@ impl<'t> Limit<'t> {
             Figure::Reply(_) | Figure::Replies { .. } if scenario.reply_topic.is_empty() => {
                 "this load has no replies; add --reply-topic"
             }
+            Figure::Ack(_)
+                if !scenario.reply_topic.is_empty()
+                    && !self.name.to_ascii_lowercase().starts_with("ack.") =>
+            {
+                "put reply. in front for the application's latency, or ack. for the broker's"
+            }
             Figure::LagRecords | Figure::LagTime if scenario.watch_group.is_empty() => {
                 "this load watches no group; add --watch-group"
             }
@@ -217,7 +223,11 @@ impl<'t> Limit<'t> {
             Figure::ByteRate => (Some(target.throughput_bytes_per_s), units::bytes_per_s),
             Figure::Count(of) => (of(target), units::whole),
             Figure::Event(it) => (it.measured(target), it.format()),
-            Figure::Reply(it) => (it.of(latencies.reply.as_ref()), units::duration),
+            // If there are too few records for a percentile, it is at most their maximum.
+            Figure::Reply(it) => {
+                let latency = latencies.reply.as_ref();
+                (it.of(latency).or_else(|| latency?.max_us()), units::duration)
+            }
             Figure::Replies { of, is_share: false } => {
                 (of(target).map(|it| it as f64), units::whole)
             }
@@ -240,6 +250,15 @@ impl<'t> Limit<'t> {
             if it == self.bound { !self.is_strict } else { (it > self.bound) == is_least }
         });
         let outcome = match measured {
+            Some(value)
+                if matches!(self.figure, Figure::Reply(_))
+                    && value >= latency::microseconds(CAP) =>
+            {
+                format!(
+                    "{} is beyond the timeout; --limit unanswered=N allows such records",
+                    self.name
+                )
+            }
             Some(value) => format!("{} was {}", self.name, format(value).replace('\u{a0}', " ")),
             None if matches!(self.figure, Figure::Count(_)) => {
                 format!("{} is unknown, because records were not read", self.name)

@@ -211,7 +211,8 @@ fn invented(source: &Source) -> super::Result<Vec<Value>> {
 
 #[test]
 fn invented_avro_and_protobuf_records_are_valid_and_end() {
-    let decimal = |precision| json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": 2});
+    let decimal =
+        |it| json!({"type": "bytes", "logicalType": "decimal", "precision": it, "scale": 2});
     let kinds = [
         json!(["null", "R"]),
         json!({"type": "map", "values": {"type": "array", "items": "R"}}),
@@ -253,12 +254,23 @@ fn invented_json_records_keep_the_constraints_of_their_schema() {
         "kind": {"oneOf": [{"const": 1}, {"enum": ["a", "b"]}]},
         "pair": {"type": "array", "items": [{"type": "boolean"}, {"type": "integer"}]},
         "tags": {"type": "array", "minItems": 3, "uniqueItems": true, "items": {"type": "string"}},
-        "next": {"$ref": "#"},
+        "long": {"type": "string", "pattern": "^[A-Z0-9]+$", "minLength": 12},
+        "utc": {"type": "string", "format": "date-time", "pattern": "Z$"},
+        "map": {"type": "object", "minProperties": 1, "additionalProperties": {"type": "boolean"}},
+        "int32": {"type": "integer", "minimum": i32::MIN, "maximum": i32::MAX},
+        "either": {"type": "object", "if": {"type": "object"}, "then": {"required": ["a"]}},
+        "next": {"$ref": "#/properties/map"},
     });
-    let schema = json!({"type": "object", "properties": properties, "required": ["sku"], "additionalProperties": false});
+    let schema = json!({
+        "type": "object", "properties": properties, "required": ["sku"],
+        "additionalProperties": false,
+    });
     for record in invented(&json_schema(&schema)).expect("records") {
-        assert_eq!(record.as_object().map(|it| it.len()), Some(11), "{record}");
+        assert_eq!(record.as_object().map(|it| it.len()), Some(16), "{record}");
+        assert!(record["int32"].as_i64() > Some(0), "{record}");
     }
+    let list = json!({"type": "object", "properties": {"next": {"$ref": "#"}}});
+    assert!(invented(&json_schema(&list)).expect("records")[0]["next"]["next"].is_object());
     let impossible = json_schema(&json!({"type": "string", "not": {"type": "string"}}));
     assert!(invented(&impossible).is_err_and(|it| it.contains("no valid record")));
 }

@@ -268,7 +268,9 @@ pub(super) fn changes(
     threshold: f64,
 ) -> impl Iterator<Item = Change> {
     let has_backlog = before.has_backlog() || after.has_backlog();
-    let figures: &[Figure] = if has_backlog { &BACKLOG_FIGURES } else { &FIGURES };
+    // The brokers' figures are not those of an application.
+    let of_writes = if before.has_application() { &FIGURES[..1] } else { &FIGURES };
+    let figures = if has_backlog { &BACKLOG_FIGURES } else { of_writes };
     let changes = figures
         .iter()
         .chain(&FURTHER_FIGURES)

@@ -15,7 +15,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::result::{CurvePoint, Latency};
 
 /// Longest latency that is told apart from longer ones.
-const CAP: Duration = Duration::from_secs(600);
+pub(crate) const CAP: Duration = Duration::from_secs(600);
 
 /// Records that must lie beyond a percentile for it to be more than the word of a few.
 pub(crate) const BEYOND_MIN: u64 = 10;

@@ -111,8 +111,7 @@ impl fmt::Display for Volume {
             ));
         }
         if self.has_search {
-            parts
-                .push("an unknown volume, at rates that rise until the brokers fall behind".into());
+            parts.push("an unknown volume, at rates that rise until a backlog builds".into());
         }
         let all = parts.join(", and ").replace('\u{a0}', " ");
         write!(out, "{all}, before compression and replication")

@@ -33,7 +33,8 @@ pub fn heading(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
     let heading = element("header")
         .child(element("p").with("class", "kicker").text(kicker))
         .child(element("h1").text(title(first)))
-        .children(loads.iter().map(|load| element("p").with("class", "load").text(load)));
+        .children(loads.iter().map(|load| element("p").with("class", "load").text(load)))
+        .children(clusters(runs).map(|it| element("p").with("class", "load").text(it)));
     let whole = runs
         .iter()
         .filter(|run| !run.valid && run.targets.iter().all(|it| it.valid || it.point.is_some()));
@@ -62,6 +63,27 @@ pub fn heading(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
         .children(missed.map(|it| warning("Limit missed:", &it)))
         .children(claim)
         .children(caveats.map(|it| element("p").with("class", "soft notice").text(it)))
+}
+
+/// The brokers and the replicas of the targets, with their names if they differ.
+pub fn clusters(runs: &[&RunFigures]) -> Option<String> {
+    let mut all: Vec<(&str, String)> = Vec::new();
+    for target in runs.iter().flat_map(|run| &run.targets) {
+        let brokers = target.broker.get("brokers")?;
+        let noun = if brokers == "1" { "broker" } else { "brokers" };
+        let shape = format!(
+            "{brokers} {noun}, replication factor {}",
+            target.topic.get("replication.factor")?
+        );
+        let entry = (target.point.as_ref().map_or(&*target.name, |it| &it.target), shape);
+        if !all.contains(&entry) {
+            all.push(entry);
+        }
+    }
+    if all.iter().all(|it| it.1 == all[0].1) {
+        return all.pop().map(|it| it.1);
+    }
+    Some(Vec::from_iter(all.iter().map(|(name, shape)| format!("{name}: {shape}"))).join("; "))
 }
 
 /// The most missed limits above the answer. `junit.xml` has all.

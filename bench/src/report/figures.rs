@@ -129,7 +129,7 @@ pub fn tables(views: &[TargetView<'_>]) -> Element {
         .children(replies)
         .child(ack)
         .children(end_to_end)
-        .child(service)
+        .children((!has_application).then_some(service))
         .child(group("Delivery (records)", delivery, views))
         .child(group("Throughput", &THROUGHPUT, views))
         .children(has_commits.then(|| group("Transactions", &COMMITS, views)))

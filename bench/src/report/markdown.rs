@@ -80,6 +80,7 @@ fn advised(all: &[Series<'_>], blocks: &mut Vec<String>) {
 fn blocks(run: &RunFigures) -> Vec<String> {
     let (views, all) = (TargetView::all(&[run]), Series::all(&[run]));
     let mut blocks = vec![format!("## {}", plain(&answer::title(run))), plain(&run.manifest.load)];
+    blocks.extend(answer::clusters(&[run]).map(|it| plain(&it)));
     let mut warn = |title: &str, text: &str| blocks.push(format!("**{title}:** {}", plain(text)));
     run.invalid_reason.iter().for_each(|it| warn("Invalid", it));
     run.cut_short.iter().for_each(|it| warn("Cut short", it));

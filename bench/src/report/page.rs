@@ -122,7 +122,6 @@ fn of_application(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
     top.child(section("The whole load", "").child(cards))
         .child(application::over_time(views, TIME_NOTE))
         .children(has_curve.then(|| section("Reply latency", percentiles::NOTE).child(plot)))
-        .children(distribution(runs, views))
         .children(each_second(views))
         .child(section("All metrics", FIGURES_NOTE).child(figures::tables(views)))
         .children(hosts::of(runs))

@@ -405,7 +405,7 @@ pub fn load(
     let (before, began) = (hosts.backlog_counters(status(client_sets)?.usage), clock.now());
     await_readers(job, client_sets, &mut seen, told)?;
     if let Some(watch) = application {
-        await_application(job, (watch, clock), &mut seen, told);
+        await_application(job, client_sets, (watch, clock), &mut seen, told)?;
     }
     if job.scenario.has_backlog() && !seen.is_unchecked {
         let after = hosts.backlog_counters(status(client_sets)?.usage);
@@ -458,13 +458,20 @@ fn gather(
 /// Waits for the last replies. After a signal it waits only briefly, and notes that in `seen`.
 fn await_application(
     job: &Job,
+    client_sets: &mut [Box<dyn ClientSet>],
     (watch, clock): (Watch, Clock),
     seen: &mut Measurement,
     told: Told<'_>,
-) {
+) -> Result<()> {
     let end = seen.end(&job.scenario);
+    let status = status(client_sets)?;
     let mut deadline = None;
+    let mut second = clock.now().as_secs();
     let observed = watch.finish(&job.scenario, (clock, end), &mut || {
+        if let Some(live) = job.local.live.as_ref().filter(|_| clock.now().as_secs() > second) {
+            second = clock.now().as_secs();
+            live.note(job, client_sets, &status, 0);
+        }
         let goes_on = told(job.scenario.end(), 0)
             || Instant::now() < *deadline.get_or_insert_with(|| Instant::now() + DRAIN_LIMIT);
         if !goes_on {
@@ -473,6 +480,7 @@ fn await_application(
         goes_on
     });
     seen.application = Some(observed);
+    Ok(())
 }
 
 /// Waits until each subscription has got all that was acknowledged, or they get no more. After a

@@ -125,7 +125,7 @@ fn limits(
         ack,
         end_to_end: end_to_end(loads),
         commit: commits(loads),
-        reply: application::reply_latency(loads),
+        reply: application::judged_reply_latency(scenario, loads),
     };
     let limits = scenario.limit.iter().filter_map(|it| Limit::parse(it).ok());
     limits.map(|it| it.judge(result, &latencies)).collect()

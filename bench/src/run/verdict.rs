@@ -61,12 +61,15 @@ pub fn fate(load: &Measurement) -> DeliveryCheck {
 /// Why the figures of a load do not count, or `None` when they do.
 pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Workload) -> Option<String> {
     // The schedule of a backlog only fixes its size.
-    let has_schedule = scenario.mode == Mode::Paced && !scenario.has_backlog();
+    let has_schedule = scenario.mode == Mode::Paced
+        && !scenario.has_backlog()
+        && !application::is_on_time_enough(load, scenario);
     let late = || has_schedule.then(|| behind_schedule(load, scenario)).flatten();
     let failure = load.application.as_ref().and_then(|it| it.failure.clone());
     failure
         .or_else(|| broken(load, fate))
         .or_else(|| application::invalid(load, scenario))
+        .or_else(|| application::overloaded(load, scenario))
         .or_else(|| faults::overran(load, scenario))
         .or_else(|| events::failure(load))
         .or_else(late)

@@ -1,6 +1,6 @@
 //! The settings of a load for the user's own application: its replies, its group and its records.
 
-use std::{ops::Range, time::Duration};
+use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
@@ -80,7 +80,7 @@ impl Workload {
             ),
             (place.is_none() || self.reply_topics().count() > 0, "--reply-topic names no topic"),
             (place.is_none() || self.consumers > 0, "--reply-topic needs --consumers 1 or more"),
-            ((1..=3_600).contains(&self.reply_timeout_s), "--reply-timeout must be 1 s to 1 hour"),
+            ((1..=540).contains(&self.reply_timeout_s), "--reply-timeout must be 1 s to 9 minutes"),
             (
                 self.mode != Mode::Sustainable
                     || !self.has_application()
@@ -121,6 +121,31 @@ impl Workload {
                 "a load with replies, a watched group, templates or schemas cannot have {what}"
             )))
         })
+    }
+
+    /// Says which rates of an application's load will get no verdict.
+    pub(super) fn unjudged_rates(&self) -> Vec<String> {
+        let mut notices = Vec::new();
+        if !self.has_application() {
+            return notices;
+        }
+        let parts = self.parts_by_rate(self.end().as_secs());
+        if let Some((rates, length_s)) = self.extent_of_steps()
+            && BTreeSet::from_iter(parts.iter().map(|it| it.0)).len() < rates
+        {
+            notices.push(format!(
+                "some of the --rate-steps lie in the warm-up or after the end, so they are not \
+                 measured; pass --warmup 0 --duration {length_s}"
+            ));
+        }
+        let is_judged = |it: &(usize, Range<u64>)| it.1.end - it.1.start >= self.shortest_part_s();
+        if !parts.iter().any(is_judged) {
+            notices.push(format!(
+                "a rate must last for {} s to show whether the application keeps up with it",
+                self.shortest_part_s()
+            ));
+        }
+        notices
     }
 
     fn shortest_part_s(&self) -> u64 {

@@ -166,6 +166,7 @@ impl Workload {
         }
         let Ok(points) = self.points() else { return notices };
         notices.extend(BTreeSet::from_iter(points.iter().flat_map(|it| it.1.lacking_settings())));
+        notices.extend(BTreeSet::from_iter(points.iter().flat_map(|it| it.1.unjudged_rates())));
         notices.extend(compression::level_codecs().filter_map(|it| idle_level(it, &points)));
         let has_own_rate =
             self.rate != Self::default().rate && !given("mode") && self.mode == Mode::Saturate;

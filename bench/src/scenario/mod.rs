@@ -307,7 +307,8 @@ pub struct Workload {
     #[arg(long, value_enum)]
     pub design: Design,
     /// Exit with code 4 unless a figure keeps this limit, such as p99=20ms, end-to-end.p99.9=1s,
-    /// rate=50k, duplicated=0 or bulk-load.p99=50ms; may be repeated
+    /// rate=50k, duplicated=0 or bulk-load.p99=50ms, or for an application reply.p99=200ms,
+    /// unanswered=0.1% or lag=30s; may be repeated
     #[arg(long, value_name = "FIGURE=VALUE")]
     pub limit: Vec<String>,
     /// Time each record of --topic until your application's reply is in this topic, or in one of
@@ -516,12 +517,28 @@ impl Workload {
     }
 }
 
+/// The message of a TOML error, without the names of Rust's types.
+fn plain_cause(message: &str) -> String {
+    let Some((found, kind)) = message.rsplit_once(", expected ") else { return message.to_owned() };
+    let is_range = found.starts_with("invalid value");
+    let expected = match kind {
+        "u32" | "u64" | "usize" if is_range => "a whole number from 0 that is not too large",
+        "i16" | "i32" if is_range => "a smaller whole number",
+        "i16" | "i32" | "u32" | "u64" | "usize" => "a whole number without quotes",
+        "f64" => "a number without quotes",
+        "a string" => "text in quotes",
+        "a sequence" => "a list in square brackets",
+        other => other,
+    };
+    format!("{found}, expected {expected}")
+}
+
 /// Reads a scenario file; `origin` is its name, for errors.
 pub(crate) fn parse_toml<T: DeserializeOwned>(origin: &str, text: &str) -> Result<T> {
     toml::from_str(text).map_err(|error| {
         let at = error.span().map_or(0, |span| span.start);
         let line = 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
-        let cause = secrets::hidden(error.message());
+        let cause = secrets::hidden(&plain_cause(error.message()));
         ClientError::invalid(escape_controls(&format!("{origin}:{line}: {cause}")))
     })
 }

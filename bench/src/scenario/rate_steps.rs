@@ -1,6 +1,6 @@
 //! Rates that change in steps, such as `5k:30s,40k:10s`.
 
-use std::{ops::Range, time::Duration};
+use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
@@ -103,6 +103,13 @@ impl Workload {
             (seconds > 0.0).then_some(seconds * step.rate)
         });
         Some(records.sum())
+    }
+
+    /// How many different rates the steps have, and the seconds of one pass through them.
+    pub(super) fn extent_of_steps(&self) -> Option<(usize, f64)> {
+        let steps = self.steps().ok().filter(|it| !it.is_empty())?;
+        let rates = BTreeSet::from_iter(steps.iter().map(|it| it.rate.to_bits()));
+        Some((rates.len(), totals(&steps).1))
     }
 
     /// The seconds of each step until the load ends, with the number of the first step of its rate.

@@ -34,6 +34,9 @@ const CANDIDATES_MAX: usize = 60_000;
 /// Fields that a topic which is kept has once and for all.
 const OF_TOPICS: [&str; 3] = ["partitions", "replication_factor", "durability"];
 
+/// Fields that give the user's own records.
+const OF_TEMPLATES: [&str; 3] = ["key_template", "value_template", "csv_file"];
+
 /// Which combinations of values are measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
@@ -81,6 +84,11 @@ impl Workload {
             let (name, values) = setting("--vary", text)?;
             let factor =
                 Factor { name, varied: Varied::named(name)?, values: values.split(',').collect() };
+            if matches!(&factor.varied, Varied::Field(key) if OF_TEMPLATES.contains(&&**key)) {
+                return Err(ClientError::invalid(format!(
+                    "--vary {name}: a result must not hold your records; run each by itself"
+                )));
+            }
             if !self.topic.is_empty() && factor.varied.needs_new_topic() {
                 return Err(ClientError::invalid(format!(
                     "--vary {name} needs a new topic for each value; remove --topic"
@@ -281,7 +289,9 @@ fn point(
         }
         settings.push(format!("{}={text}", factor.name));
     }
-    let read = fields.try_into::<Workload>().map_err(|it| ClientError::invalid(it.message()));
+    let read = fields
+        .try_into::<Workload>()
+        .map_err(|it| ClientError::invalid(super::plain_cause(it.message())));
     let complete = |mut scenario: Workload| {
         properties.into_iter().for_each(|(owner, it)| scenario.list(owner).push(it));
         let scenario = Workload { byte_rate: 0, ..scenario.settled() };

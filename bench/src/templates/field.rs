@@ -29,6 +29,13 @@ impl Field {
         Self::Invented(encoder, unique)
     }
 
+    pub fn has_id(&self) -> bool {
+        match self {
+            Self::Text(template) | Self::Encoded(template, _) => template.has_id(),
+            Self::Invented(_, unique) => matches!(unique, Some((_, Placeholder::Id))),
+        }
+    }
+
     pub fn cases(&self) -> usize {
         match self {
             Self::Encoded(template, _) => template.cases(),

@@ -131,10 +131,15 @@ impl Templates {
             let Some(place) = unique else { continue };
             let found = self.text_at(place, &record).and_then(|it| identity.find(it.as_bytes()));
             if found != Some(index as u64) {
-                return Err(ClientError::invalid(
-                    "--match: the template has no unique value there, so replies could not be told \
-                     apart; put {{uuid}} or {{id}} in that place, or choose another --match",
-                ));
+                let place = match place {
+                    Place::Key => "key",
+                    Place::Header(_) => "header of --match",
+                    Place::Field(_) => "field of --match",
+                };
+                return Err(ClientError::invalid(format!(
+                    "the {place} has no unique value, so replies could not be told apart; put \
+                     {{{{uuid}}}} or {{{{id}}}} in it, or choose another --match"
+                )));
             }
         }
         Ok(())
@@ -171,6 +176,12 @@ impl Templates {
         self.fill(draw(identity, self.seed, index), record).map_err(|(part, _)| {
             ClientError::invalid(format!("the {part} of record {index} does not fit its schema"))
         })
+    }
+
+    /// Whether any part of a record has its ID.
+    pub fn have_id(&self) -> bool {
+        let headers = self.headers.iter().map(|it| &it.1);
+        self.key.iter().chain(&self.value).chain(headers).any(Field::has_id)
     }
 
     /// The names and values of the headers of `record`.

@@ -28,7 +28,7 @@ impl Source {
     /// `given` is the text itself, or a file's name, which may follow an `@`.
     fn of_flag(flag: &str, given: &str) -> Result<Option<Self>> {
         let is_named = !given.contains(['{', '"', '<'])
-            && EXTENSIONS.iter().any(|it| text::has_extension(given, it));
+            && (given.contains('/') || EXTENSIONS.iter().any(|it| text::has_extension(given, it)));
         let is_file = is_named || Path::new(given).is_file();
         let Some(file) = given.strip_prefix('@').or(is_file.then_some(given)) else {
             let own = || Self { origin: flag.to_owned(), text: given.to_owned() };

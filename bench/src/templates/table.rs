@@ -63,7 +63,7 @@ impl Table {
             if cells.iter().skip(header.cells.len()).any(|it| !it.is_empty()) {
                 return Err(format!(
                     "line {line}: the row has more cells than the header; put a cell that has the \
-                     separator in quotes"
+                     separator in quotes, without a space before them"
                 ));
             }
             let cells = places.iter().map(|at| cells.get(*at).cloned()).collect::<Option<_>>();

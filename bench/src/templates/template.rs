@@ -35,8 +35,7 @@ fn parts(text: &str) -> Parsed<Vec<Part>> {
         // Of three braces, the first opens a JSON object.
         let open = first + usize::from(rest[first..].starts_with("{{{"));
         let line = || text[..text.len() - rest.len() + open].matches('\n').count() + 1;
-        let (inside, after) = rest[open + 2..]
-            .split_once("}}")
+        let (inside, after) = close(&rest[open + 2..])
             .ok_or_else(|| format!("line {}: a placeholder lacks its closing braces", line()))?;
         let placeholder = Placeholder::parse(inside)
             .map_err(|why| format!("line {}: {{{{{inside:.40}}}}}: {why}", line()))?;
@@ -45,6 +44,18 @@ fn parts(text: &str) -> Parsed<Vec<Part>> {
     }
     parts.push(Part::Text(rest.to_owned()));
     Ok(parts)
+}
+
+/// Splits `text` at the braces that close a placeholder. A choice may have braces of its own.
+fn close(text: &str) -> Option<(&str, &str)> {
+    let mut depth = 0_usize;
+    for (at, brace) in text.match_indices(['{', '}']) {
+        if depth == 0 && text[at..].starts_with("}}") {
+            return Some((&text[..at], &text[at + 2..]));
+        }
+        depth = if brace == "{" { depth + 1 } else { depth.saturating_sub(1) };
+    }
+    None
 }
 
 /// The columns of the CSV file that `text` names.
@@ -74,7 +85,8 @@ impl Context {
 
     /// Escapes the choices of `placeholder`, or gives it its cells.
     fn fill(self, placeholder: &mut Placeholder, table: &Table) -> Parsed<()> {
-        const ADVICE: &str = "is no JSON number, so put the placeholder in quotes";
+        const ADVICE: &str =
+            "is not a JSON number such as 1234.5, so put the placeholder in quotes";
         match placeholder {
             Placeholder::Choice(all) => {
                 for it in all {
@@ -84,10 +96,7 @@ impl Context {
             Placeholder::Column { name, cells } => {
                 for (line, cell) in table.column(name) {
                     cells.push(self.escape(cell).ok_or_else(|| {
-                        format!(
-                            "in line {line} of --csv-file, the {name} {cell:.40} {ADVICE}, or save \
-                             numbers as 1234.5"
-                        )
+                        format!("in line {line} of --csv-file, the {name} {cell:.40} {ADVICE}")
                     })?);
                 }
             }
@@ -156,10 +165,10 @@ impl Template {
 
     /// JSON if `text` starts as an object, or is a valid array or string. Otherwise plain text.
     pub fn guessed(text: &str, table: &Table, draw: &mut Draw) -> Parsed<Self> {
+        let starts_object = |it: &[u8]| it.starts_with(b"{") && !it.starts_with(b"{{");
         match text.trim_start().as_bytes() {
-            [b'{', b'{', ..] => Self::plain(text, table),
-            [b'{', ..] => Self::json(text, table, draw),
-            [b'[', rest @ ..] if rest.trim_ascii_start().starts_with(b"{\"") => {
+            start if starts_object(start) => Self::json(text, table, draw),
+            [b'[', rest @ ..] if starts_object(rest.trim_ascii_start()) => {
                 Self::json(text, table, draw)
             }
             [b'[' | b'"', ..] => {
@@ -167,6 +176,10 @@ impl Template {
             }
             _ => Self::plain(text, table),
         }
+    }
+
+    pub fn has_id(&self) -> bool {
+        self.0.iter().any(|it| matches!(it, Part::Placeholder(Placeholder::Id)))
     }
 
     /// How many records a check needs to meet every choice and every row.

@@ -49,6 +49,7 @@ fn each_placeholder_gives_its_kind_of_value() {
     assert_eq!(Vec::from_iter(all("{{number 0.9 1.1}}")), ["0.9", "1.0", "1.1"]);
     assert_eq!(Vec::from_iter(all("{{choice a, b c}}{{choice ,|}}")), ["a", "a,", "b c", "b c,"]);
     assert_eq!(all("{{number -9223372036854775808 9223372036854775807}}").len(), 200);
+    assert_eq!(Vec::from_iter(all("{{choice {a}|{b}}}")), ["{a}", "{b}"]);
     let uuids = plain("{{uuid}} {{uuid}} {{uuid customer}}", 0);
     assert!(uuids[..36] == uuids[37..73] && uuids[..36] != uuids[74..], "{uuids}");
     let times = plain("{{time}} {{time s}} {{time ms}} {{time us}}", 0);
@@ -72,6 +73,7 @@ fn a_mistake_in_a_template_is_named_with_its_line() {
     let table = Table::parse("price;zip\n1;2\n12,50;007\n", &["price", "zip"]).expect("a table");
     for (text, cause) in [
         ("a\n{{seq", "line 2: a placeholder lacks"),
+        ("[ { \"a\": 1, } ]", "does not give valid JSON"),
         ("{{number 5 1}}", "the least and the greatest"),
         ("{{time days}}", "s, ms or us"),
         ("{\n\"a\": 1,\n}", "line 3: the template does not give valid JSON"),

@@ -95,6 +95,8 @@ impl Inventor<'_, '_> {
         rules.0.push(schema);
         let mut further = schema.list("allOf");
         further.extend(schema.target()?);
+        let conditional = [schema.get("then"), schema.get("else"), None];
+        further.extend(self.dice.pick(&conditional).copied().flatten());
         for branches in ["oneOf", "anyOf"].map(|it| schema.list(it)) {
             let is_wanted = |it: &&Node<'_>| (it.value["type"] == "null") != is_full;
             let wanted = Vec::from_iter(branches.iter().filter(is_wanted).copied());
@@ -117,6 +119,10 @@ impl Inventor<'_, '_> {
             }
             object.insert(name.to_owned(), self.value(own, depth)?);
         }
+        for _ in object.len() as u64..rules.count(["minProperties", "maxProperties"], 0) {
+            let value = self.value(rules.all("additionalProperties").collect(), depth)?;
+            object.insert(self.dice.word(), value);
+        }
         Ok(Value::Object(object))
     }
 
@@ -137,9 +143,13 @@ impl Inventor<'_, '_> {
     fn string(&mut self, rules: &Rules<'_>) -> String {
         let now = UNIX_EPOCH + Duration::from_nanos(now_ns().unsigned_abs());
         let time = || humantime::format_rfc3339_seconds(now).to_string();
-        if let Some(pattern) = rules.text("pattern").and_then(|it| regex_syntax::parse(it).ok()) {
+        // With both a pattern and a format, either may give text that fits the other.
+        let follows_pattern = rules.text("format").is_none() || self.dice.below(2) == 0;
+        let pattern = rules.text("pattern").filter(|_| follows_pattern);
+        if let Some(pattern) = pattern.and_then(|it| regex_syntax::parse(it).ok()) {
             let mut text = String::new();
-            self.push_match(&pattern, &mut text);
+            let length = rules.count(["minLength", "maxLength"], 8);
+            self.push_match(&pattern, 2 * length, &mut text);
             return text;
         }
         match rules.text("format").unwrap_or_default() {
@@ -161,7 +171,8 @@ impl Inventor<'_, '_> {
     }
 
     /// Appends text that `pattern` matches. It is printable ASCII where the pattern allows that.
-    fn push_match(&mut self, pattern: &Hir, out: &mut String) {
+    /// A repetition gets up to `extra` more than its least.
+    fn push_match(&mut self, pattern: &Hir, extra: u64, out: &mut String) {
         match pattern.kind() {
             _ if out.len() as u64 >= LENGTH_MAX => {}
             HirKind::Empty | HirKind::Look(_) | HirKind::Class(Class::Bytes(_)) => {}
@@ -172,17 +183,18 @@ impl Inventor<'_, '_> {
                 out.extend(self.dice.pick(&Vec::from_iter(printable)).copied().or(first));
             }
             HirKind::Repetition(it) => {
-                let more = it.max.map_or(8, |most| most.saturating_sub(it.min).min(8));
-                let count = u64::from(it.min) + self.dice.below(u64::from(more) + 1);
+                let more =
+                    it.max.map_or(extra, |most| extra.min(most.saturating_sub(it.min).into()));
+                let count = u64::from(it.min) + self.dice.below(more + 1);
                 // A part that matches only the empty text would never reach the limit.
                 let is_empty = it.sub.properties().maximum_len() == Some(0);
                 let count = if is_empty { 0 } else { count.min(LENGTH_MAX) };
-                (0..count).for_each(|_| self.push_match(&it.sub, out));
+                (0..count).for_each(|_| self.push_match(&it.sub, extra, out));
             }
-            HirKind::Capture(it) => self.push_match(&it.sub, out),
-            HirKind::Concat(all) => all.iter().for_each(|it| self.push_match(it, out)),
+            HirKind::Capture(it) => self.push_match(&it.sub, extra, out),
+            HirKind::Concat(all) => all.iter().for_each(|it| self.push_match(it, extra, out)),
             HirKind::Alternation(all) => {
-                self.dice.pick(all).into_iter().for_each(|it| self.push_match(it, out));
+                self.dice.pick(all).into_iter().for_each(|it| self.push_match(it, extra, out));
             }
         }
     }
@@ -193,8 +205,9 @@ impl Inventor<'_, '_> {
             rules.numbers("minimum").chain(rules.numbers("exclusiveMinimum")).reduce(f64::max);
         let most =
             rules.numbers("maximum").chain(rules.numbers("exclusiveMaximum")).reduce(f64::min);
-        let low = least.unwrap_or_else(|| most.filter(|it| *it <= 1.0).map_or(1.0, |it| it - 1e3));
-        let high = most.unwrap_or(low + 1e3).min(low + 1e3);
+        let [least, most] = [least.unwrap_or(f64::MIN), most.unwrap_or(f64::MAX)];
+        let low = least.max(if most > 2.0 { 1.0 } else { most - 1e3 });
+        let high = most.min(low + 1e3);
         let step = match rules.numbers("multipleOf").next() {
             Some(step) if step.fract() == 0.0 || high - low < 2.0 => step,
             None if !is_integer && high - low < 2.0 => ((high - low) / 64.0).max(f64::MIN_POSITIVE),

@@ -285,6 +285,20 @@ fn a_scenario_file_takes_units_as_the_flags_do() {
 }
 
 #[test]
+fn a_value_of_the_wrong_kind_is_explained_in_plain_words() {
+    for (line, expected) in [
+        ("partitions = \"3\"", "a whole number without quotes"),
+        ("producers = -1", "a whole number from 0"),
+        ("key_skew = \"1\"", "a number without quotes"),
+        ("limit = \"p99=1s\"", "a list in square brackets"),
+        ("topic = 5", "text in quotes"),
+    ] {
+        let refusal = scenario("a.toml", line).expect_err(line);
+        assert!(refusal.contains(&format!("expected {expected}")), "{refusal}");
+    }
+}
+
+#[test]
 fn a_size_distribution_becomes_the_midpoints_of_its_ranges() {
     let text =
         "messageSizeDistribution:\n  \"0-8\": 1\n  256-1KB: 70\n  1kb-1MB: 0\n  1KB-3KB: 29\n";

@@ -179,8 +179,8 @@ pub fn rows(all: &[Series]) -> Vec<Vec<String>> {
 }
 
 const REPLY_NOTE: &str = "The line is the median time from a record's due time to its reply. Each \
-    bar reaches up to the p99, or to the maximum if there are too few records. A cross marks a rate \
-    at which the latency kept growing, or over a tenth of the records got no reply.";
+    bar reaches up to the p99, or to the maximum if there are too few records. A cross marks a \
+    rate at which the latency kept growing, or over a tenth of the records got no reply.";
 
 const LAG_NOTE: &str = "The line is the greatest age of the oldest record that the group had not \
     committed, so it includes the commit interval. A cross marks a rate at which it kept growing.";

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, ops::Range};
 
 use super::{Lag, Observed, pending::SecondOfReplies};
 use crate::{
-    latency::Distribution,
+    latency::{CAP, Distribution},
     recording::Sketch,
     result::{RateFigures, SecondFigures, TargetFigures},
     run::measurement::Measurement,
@@ -22,20 +22,45 @@ const GROWTH_MAX: f64 = 0.02;
 const REPLY_JITTER_S: f64 = 0.025;
 const LAG_JITTER_S: f64 = 1.0;
 
+/// A smaller fall of the reply latency is taken for an ordinary warm-up.
+const EARLY_DELAY_MIN_S: f64 = 0.5;
+
 /// Whether `delays` grow, of which there is one for each second. Comparing the least of the first
 /// third with the least of the last one leaves out pauses and the waits for commits.
 fn grows(delays: &[Option<f64>], jitter_s: f64) -> Option<bool> {
+    let (first, last, distance) = ends(delays)?;
+    Some(last.is_infinite() || last - first > jitter_s + GROWTH_MAX * distance as f64)
+}
+
+/// The least delay of the first and of the last third, and the seconds between those thirds.
+fn ends(delays: &[Option<f64>]) -> Option<(f64, f64, usize)> {
     let third = delays.len().div_ceil(3);
     let distance = Some(delays.len() - third).filter(|it| *it > 0)?;
     let least = |delays: &[Option<f64>]| delays.iter().flatten().copied().reduce(f64::min);
-    let [first, last] = [least(&delays[..third])?, least(&delays[distance..])?];
-    Some(last.is_infinite() || last - first > jitter_s + GROWTH_MAX * distance as f64)
+    Some((least(&delays[..third])?, least(&delays[distance..])?, distance))
+}
+
+/// An application that replies in batches has a delay that falls between two of them. Only a growth
+/// beyond that fall is a backlog.
+fn replies_grow(delays: &[Option<f64>]) -> Option<bool> {
+    let mut highest = 0.0_f64;
+    let fall = |delay: &f64| {
+        highest = highest.max(*delay);
+        highest - delay
+    };
+    let falls = delays.iter().flatten().filter(|it| it.is_finite()).map(fall);
+    grows(delays, REPLY_JITTER_S + falls.fold(0.0, f64::max))
+}
+
+/// Whether over a tenth of the records are unanswered.
+fn are_too_many(unanswered: u64, answered: u64) -> bool {
+    unanswered * 9 > answered
 }
 
 /// The p90 in seconds, so that a backlog in a tenth of the partitions shows. An unanswered record
 /// takes for ever.
 fn delay_s(second: &SecondOfReplies) -> Option<f64> {
-    if second.unanswered * 9 > second.latencies.count() {
+    if are_too_many(second.unanswered, second.latencies.count()) {
         return Some(f64::INFINITY);
     }
     second.latencies.estimate_us(10).map(|us| us / 1e6)
@@ -49,12 +74,22 @@ fn within<'a, T>(
 }
 
 impl Observed {
+    /// Whether the reply latency has fallen by over half within `seconds`.
+    pub(super) fn starts_behind(&self, seconds: &Range<u64>) -> bool {
+        let Some(replies) = &self.replies else { return false };
+        let delays = Vec::from_iter(within(&replies.seconds, seconds).map(|it| delay_s(it?)));
+        ends(&delays).is_some_and(|(first, last, _)| first > 2.0 * last + EARLY_DELAY_MIN_S)
+    }
+
     /// The replies decide if there are any, because they are more exact.
     fn keeps_up(&self, seconds: &Range<u64>) -> Option<bool> {
         let has_backlog = match &self.replies {
             Some(replies) => {
-                let delays = within(&replies.seconds, seconds).map(|it| delay_s(it?));
-                grows(&Vec::from_iter(delays), REPLY_JITTER_S)
+                let own = || within(&replies.seconds, seconds);
+                let answered = own().flatten().map(|it| it.latencies.count()).sum();
+                let unanswered = own().flatten().map(|it| it.unanswered).sum();
+                let delays = Vec::from_iter(own().map(|it| delay_s(it?)));
+                if are_too_many(unanswered, answered) { Some(true) } else { replies_grow(&delays) }
             }
             None if seconds.end - seconds.start < LAG_PART_MIN_S => None,
             None => {
@@ -86,7 +121,7 @@ impl Part {
                 *unanswered += second.unanswered;
             }
         }
-        for Lag { records, seconds } in within(&seen.lags, seconds).flatten().flatten() {
+        for Lag { records, seconds, .. } in within(&seen.lags, seconds).flatten().flatten() {
             it.lag_max_records = it.lag_max_records.max(Some(*records));
             it.lag_max_s = it.lag_max_s.into_iter().chain(*seconds).reduce(f64::max);
         }
@@ -132,6 +167,19 @@ pub fn reply_latency(loads: &[Measurement]) -> Option<Distribution> {
     })
 }
 
+/// The same as limits judge it. An unanswered record counts as slower than any limit, unless
+/// another limit says how many may be.
+pub fn judged_reply_latency(scenario: &Workload, loads: &[Measurement]) -> Option<Distribution> {
+    let mut latency = reply_latency(loads)?;
+    let is_allowance = |it: &String| it.trim_start().to_ascii_lowercase().starts_with("unanswered");
+    if !scenario.limit.iter().any(is_allowance) {
+        for replies in loads.iter().filter_map(|it| it.application.as_ref()?.replies.as_ref()) {
+            latency.record_many(CAP, u32::try_from(replies.unanswered).unwrap_or(u32::MAX));
+        }
+    }
+    Some(latency)
+}
+
 fn add_second(figures: &mut SecondFigures, seen: &Observed) {
     let at = figures.at_s as usize;
     if let Some(replies) = &seen.replies {
@@ -160,6 +208,14 @@ pub fn add_figures(target: &mut TargetFigures, scenario: &Workload, loads: &[Mea
     target.repeated_replies = sum(|it| it.repeated);
     target.late_replies = sum(|it| it.late);
     target.rates = rates(scenario, loads);
+    if let ([only], Some(exact)) = (&mut target.rates[..], &target.reply_latency_us) {
+        *only = RateFigures {
+            reply_p50_us: exact.p50,
+            reply_p99_us: exact.p99,
+            reply_max_us: exact.max,
+            ..*only
+        };
+    }
     target.lag_max_records = target.rates.iter().filter_map(|it| it.lag_max_records).max();
     target.lag_max_s = target.rates.iter().filter_map(|it| it.lag_max_s).reduce(f64::max);
     for (load, figures) in loads.iter().zip(&mut target.repetitions) {
@@ -175,58 +231,25 @@ pub fn add_figures(target: &mut TargetFigures, scenario: &Workload, loads: &[Mea
     }
 }
 
-/// Why `load` says nothing about its application. Another rate would not change that.
-pub fn invalid(load: &Measurement, scenario: &Workload) -> Option<String> {
-    let seen = load.application.as_ref()?;
-    if seen.failure.is_some() || load.cut_at.is_some() {
-        return seen.failure.clone();
-    }
-    if !scenario.watch_group.is_empty() && seen.lags.iter().all(Option::is_none) {
-        return Some("the lag of the group could not be read in any second".to_owned());
-    }
-    let replies = seen.replies.as_ref().filter(|it| it.last_heard.is_none())?;
-    let finding = match (replies.others, &replies.cause) {
-        (0, _) => "the reply topic got no committed record, so check that the application runs \
-                   and accepts the records that --dry-run prints"
-            .to_owned(),
-        (count, Some(cause)) => format!(
-            "the reply topic got {count} records, but one cannot be matched because {cause}; check \
-             --match and --reply-match"
-        ),
-        (count, None) => format!(
-            "none of the {count} records in the reply topic has a unique value of this load; check \
-             --match and --reply-match, and that the application has no older backlog"
-        ),
-    };
-    Some(format!("no record got a reply within {} s: {finding}", scenario.reply_timeout_s))
-}
-
-/// What the user should know about the replies and the lag of `load`.
-pub fn notices(load: &Measurement, scenario: &Workload) -> Vec<String> {
-    let Some(seen) = &load.application else { return Vec::new() };
-    let mut notices = Vec::new();
-    if let Some(replies) = seen.replies.as_ref().filter(|it| it.last_heard.is_some()) {
-        if replies.late > 0 {
-            notices.push(format!(
-                "replies came after the --reply-timeout of {} s, so the percentiles leave out \
-                 the slowest records",
-                scenario.reply_timeout_s
-            ));
-        }
-        let cause = replies.cause.as_ref().filter(|_| replies.unanswered > 0);
-        notices.extend(cause.map(|it| format!("a reply could not be matched, because {it}")));
-    }
-    let mut lags = seen.lags.iter().flatten().filter(|it| it.records > 0).peekable();
-    if lags.peek().is_some() && lags.all(|it| it.seconds.is_none()) {
-        notices
-            .push("the lag in seconds is unknown, because no waiting record was read".to_owned());
-    }
-    notices
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+    use crate::run::application::Replies;
+
+    #[test]
+    fn a_rate_fails_if_over_a_tenth_of_its_records_are_unanswered_in_any_of_its_seconds() {
+        let keeps_up = |unanswered| {
+            let mut second = SecondOfReplies::default();
+            second.latencies.record_many(Duration::from_millis(5), 10);
+            let mut seconds = vec![second; 9];
+            seconds[4].unanswered = unanswered;
+            let replies = Some(Replies { seconds, ..Replies::default() });
+            Observed { replies, ..Observed::default() }.keeps_up(&(0..9))
+        };
+        assert_eq!([10, 11].map(keeps_up), [Some(true), Some(false)]);
+    }
 
     fn judged(seconds: u32, jitter_s: f64, delay: impl Fn(f64) -> f64) -> Option<bool> {
         grows(&Vec::from_iter((0..seconds).map(|it| Some(delay(it.into())))), jitter_s)
@@ -234,14 +257,21 @@ mod tests {
 
     #[test]
     fn only_a_delay_that_keeps_growing_is_a_backlog() {
-        let replies = |seconds, delay: fn(f64) -> f64| judged(seconds, REPLY_JITTER_S, delay);
-        assert_eq!(replies(6, |at| 0.03 + at * 0.04), Some(true));
-        assert_eq!(replies(6, |_| f64::INFINITY), Some(true));
-        assert_eq!(replies(6, |_| 3.0), Some(false), "a slow application keeps up");
-        assert_eq!(replies(6, |at| 9.0 - at), Some(false), "it catches up");
-        assert_eq!(replies(9, |at| if at >= 7.0 { 2.0 } else { 0.03 }), Some(false), "a pause");
-        assert_eq!(replies(1, |_| 0.03), None);
+        let replies = |seconds: u32, delay: &dyn Fn(f64) -> f64| {
+            replies_grow(&Vec::from_iter((0..seconds).map(|it| Some(delay(it.into())))))
+        };
+        assert_eq!(replies(6, &|at| 0.03 + at * 0.04), Some(true));
+        assert_eq!(replies(6, &|_| f64::INFINITY), Some(true));
+        assert_eq!(replies(6, &|_| 3.0), Some(false), "a slow application keeps up");
+        assert_eq!(replies(6, &|at| 9.0 - at), Some(false), "it catches up");
+        assert_eq!(replies(9, &|at| if at >= 7.0 { 2.0 } else { 0.03 }), Some(false), "a pause");
+        assert_eq!(replies(1, &|_| 0.03), None);
         for phase in 0..50 {
+            let batches = |at: f64| 5.0 - (at + f64::from(phase) / 10.0) % 5.0;
+            for seconds in [6, 9, 30] {
+                assert_eq!(replies(seconds, &batches), Some(false), "{phase} {seconds}");
+            }
+            assert_eq!(replies(60, &|at| batches(at) + at * 0.15), Some(true));
             let commits = |at: f64| (at + f64::from(phase) / 10.0) % 5.1;
             assert_eq!(judged(15, LAG_JITTER_S, commits), Some(false), "{phase}");
             assert_eq!(judged(30, LAG_JITTER_S, |at| commits(at) + at * 0.15), Some(true));

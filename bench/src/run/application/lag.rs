@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     sync::Arc,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
 use millrace_engine::text::escape_controls;
@@ -26,6 +26,8 @@ pub struct Lag {
     pub records: u64,
     /// The age of the oldest of those records; `None` if they cannot be read.
     pub seconds: Option<f64>,
+    /// The sum of the group's offsets, which shows whether it commits.
+    pub committed: i64,
 }
 
 pub struct Watcher {
@@ -35,6 +37,9 @@ pub struct Watcher {
     kind: GroupKind,
     /// Where each partition ended before the load. It stands for an offset that the group lacks.
     starts: ByPartition,
+    /// The load's own topics. A partition of another counts only once it has grown.
+    loaded: BTreeSet<String>,
+    has_idle_topics: bool,
 }
 
 impl Watcher {
@@ -56,9 +61,11 @@ impl Watcher {
         if topics.is_empty() {
             topics.extend(offsets.offsets().keys().map(|it| it.0.clone()));
         }
+        let loaded = BTreeSet::from_iter(topic::names(&load.topic, load.topics));
         if topics.is_empty() {
-            topics.extend(topic::names(&load.topic, load.topics).into_iter().map(Arc::from));
+            topics.extend(loaded.iter().map(|it| Arc::from(&**it)));
         }
+        let has_idle_topics = !loaded.iter().any(|it| topics.contains(&**it));
         let mut partitions = BTreeSet::new();
         for name in topics {
             let all = topic::existing_partitions(&mut admin, &flag, &name)?;
@@ -66,31 +73,47 @@ impl Watcher {
         }
         let starts = admin.partition_ends(&partitions, End::HighWatermark)?;
         let timestamps = TimestampReader::connect_secured(ClientConfig::new(servers), &security)?;
-        Ok(Self { admin, timestamps, group, kind: details.kind, starts })
+        Ok(Self { admin, timestamps, group, kind: details.kind, starts, loaded, has_idle_topics })
+    }
+
+    /// Whether the group reads only other topics than the load's, and no sample saw them grow.
+    pub fn has_idle_topics(&self) -> bool {
+        self.has_idle_topics
     }
 
     pub fn sample(&mut self) -> Result<Lag> {
         let progress = self.admin.group_progress(&self.group, self.kind)?;
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let partitions = self.starts.keys().cloned().collect();
-        let mut records = 0;
+        let mut committed = 0_i64;
+        let mut lags = ByPartition::new();
         let mut behind = ByPartition::new();
         for (partition, end) in self.admin.partition_ends(&partitions, End::HighWatermark)? {
-            let committed = progress.offsets().get(&partition).map(|it| it.offset);
+            let offset = progress.offsets().get(&partition).map(|it| it.offset);
             let start = self.starts.get(&partition).copied();
-            let next = committed.filter(|it| *it >= 0).or(start).unwrap_or(end);
+            let next = offset.filter(|it| *it >= 0).or(start).unwrap_or(end);
             let lag = progress.lag(&partition, Some(end)).unwrap_or(end.saturating_sub(next));
-            if lag > 0 {
-                records += lag.unsigned_abs();
+            committed = committed.wrapping_add(next);
+            let has_load = start != Some(end) || self.loaded.contains(&*partition.0);
+            self.has_idle_topics &= !has_load;
+            if lag > 0 && has_load {
+                lags.insert(partition.clone(), lag);
                 behind.insert(partition, next);
             }
         }
-        if behind.is_empty() {
-            return Ok(Lag { records, seconds: Some(0.0) });
+        let began = Instant::now();
+        let timestamps = match behind.is_empty() {
+            true => Ok(ByPartition::new()),
+            false => self.timestamps.read(behind, FETCH_TIMEOUT),
+        };
+        // If all partitions have responded, one without a record has only transaction markers left.
+        if let Some(found) = timestamps.as_ref().ok().filter(|_| began.elapsed() < FETCH_TIMEOUT) {
+            lags.retain(|partition, _| found.contains_key(partition));
         }
         let age_s = |timestamp_ms: &i64| (now.as_secs_f64() - *timestamp_ms as f64 / 1e3).max(0.0);
-        let oldest = self.timestamps.read(behind, FETCH_TIMEOUT).ok();
-        let seconds = oldest.and_then(|it| it.values().filter(|it| **it >= 0).min().map(age_s));
-        Ok(Lag { records, seconds })
+        let oldest =
+            timestamps.ok().and_then(|it| it.values().filter(|it| **it >= 0).min().map(age_s));
+        let records = lags.values().map(|it| it.unsigned_abs()).fold(0, u64::saturating_add);
+        Ok(Lag { records, seconds: oldest.or((records == 0).then_some(0.0)), committed })
     }
 }

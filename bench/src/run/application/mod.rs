@@ -4,6 +4,7 @@
 //! of the group run on the load's clock. A thread that fails makes the load invalid.
 
 mod figures;
+mod findings;
 mod lag;
 mod pending;
 mod replies;
@@ -18,7 +19,8 @@ use std::{
     time::Duration,
 };
 
-pub(super) use figures::{add_figures, falls_behind, invalid, notices, reply_latency};
+pub(super) use figures::{add_figures, falls_behind, judged_reply_latency, reply_latency};
+pub(super) use findings::{invalid, is_on_time_enough, notices, overloaded};
 pub(super) use lag::Lag;
 use millrace_net::client::{
     error::{ClientError, Result},
@@ -45,7 +47,15 @@ use crate::{
 };
 
 /// How long no reply must come before the application counts as finished, so that repeats are seen.
-const QUIET: Duration = Duration::from_secs(1);
+const QUIET: Duration = SECOND;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A reader that works for this share of a second may have delayed the replies.
+const SATURATED_SHARE: f64 = 0.8;
+
+/// The longest wait for an application's backlog, in reply timeouts.
+const BACKLOG_TIMEOUTS: u32 = 30;
 
 /// What was seen of the application in one load.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -53,6 +63,9 @@ pub struct Observed {
     pub replies: Option<Replies>,
     /// The lag at the end of each second, where it is known.
     pub lags: Vec<Option<Lag>>,
+    /// Whether the group reads only other topics than the load's, and those got no record.
+    #[serde(default)]
+    pub has_idle_topics: bool,
     /// Why the replies or the lag are not known.
     pub failure: Option<String>,
 }
@@ -68,6 +81,7 @@ pub struct Application {
     has_successor: bool,
     pending: Option<Mutex<Pending>>,
     lags: Mutex<Vec<Option<Lag>>>,
+    has_idle_topics: AtomicBool,
     failure: OnceLock<String>,
     /// `None` if the load was given up before its start.
     clock: OnceLock<Option<Clock>>,
@@ -111,6 +125,7 @@ impl Application {
             has_successor,
             pending: (!load.reply_topic.is_empty()).then(|| Mutex::new(Pending::new(load))),
             lags: Mutex::default(),
+            has_idle_topics: AtomicBool::new(false),
             failure: OnceLock::new(),
             clock: OnceLock::new(),
             is_over: AtomicBool::new(false),
@@ -150,7 +165,12 @@ impl Application {
         if let Some((_, place)) = load.match_places()? {
             let mut admin = security::admin(&job.servers, &load.consumer_security().build()?)?;
             let starts = replies::starts(&mut admin, job)?;
-            let matcher = Matcher { identity: self.identity, place, schemas: self.schemas.clone() };
+            let matcher = Matcher {
+                identity: self.identity,
+                place,
+                schemas: self.schemas.clone(),
+                has_numbers: self.templates.have_id(),
+            };
             for own in starts.chunks(starts.len().div_ceil(load.consumers.max(1) as usize).max(1)) {
                 let own = (job.clone(), own.to_vec(), matcher.clone());
                 self.spawn(move || Reader::connect(&own.0, &own.1, own.2), Self::read_replies)?;
@@ -186,15 +206,28 @@ impl Application {
     fn read_replies(&self, mut reader: Reader, clock: Clock) {
         let Some(pending) = &self.pending else { return };
         let mut found = Vec::new();
+        let mut second = Duration::ZERO;
+        let mut busy = Duration::ZERO;
         while !self.is_over.load(Relaxed) {
+            let polled_at = clock.now();
             if let Err(error) = reader.poll(&mut found) {
                 self.failure.get_or_init(|| format!("the replies cannot be read: {error}"));
                 return;
             }
             let now = clock.now();
+            if !found.is_empty() {
+                busy += now.saturating_sub(clock.at(reader.readable_at()).max(polled_at));
+            }
             let mut pending = lock(pending);
             found.drain(..).for_each(|it| pending.receive(it, now));
             pending.expire(now);
+            if now >= second + SECOND {
+                if busy > (now - second).mul_f64(SATURATED_SHARE) {
+                    pending.note_saturated_second();
+                }
+                second = now;
+                busy = Duration::ZERO;
+            }
         }
     }
 
@@ -207,6 +240,7 @@ impl Application {
                 return;
             }
             let lag = watcher.sample().ok();
+            self.has_idle_topics.store(watcher.has_idle_topics(), Relaxed);
             let mut lags = lock(&self.lags);
             lags.resize(usize::try_from(second).unwrap_or(0), None);
             lags.push(lag);
@@ -218,9 +252,11 @@ impl Application {
     fn awaits_replies(&self, now: Duration, deadline: Duration) -> bool {
         let Some(pending) = &self.pending else { return false };
         let pending = lock(pending);
-        let is_replying = pending.replies().last_heard.is_some_and(|at| now < at + QUIET);
+        let is_recent = |at: Option<Duration>| at.is_some_and(|at| now < at + QUIET);
         self.failure.get().is_none()
-            && (pending.open() > 0 || is_replying && (self.has_successor || now < deadline))
+            && (pending.open() > 0
+                || is_recent(pending.replies().last_heard) && now < deadline
+                || is_recent(pending.repaid_at()) && self.has_successor)
     }
 
     /// Whether the last sample of the load is missing, or a successor waits while the lag shrinks.
@@ -253,6 +289,7 @@ impl Watch {
         let it = &self.0;
         let deadline = clock.now() + load.reply_timeout();
         while (it.awaits_replies(clock.now(), deadline) || it.awaits_lag(load, clock.now(), end))
+            && clock.now() < deadline + load.reply_timeout() * BACKLOG_TIMEOUTS
             && go_on()
         {
             thread::sleep(POLL_INTERVAL);
@@ -262,6 +299,7 @@ impl Watch {
         Observed {
             replies: it.with_replies(Clone::clone),
             lags,
+            has_idle_topics: it.has_idle_topics.load(Relaxed),
             failure: it.failure.get().cloned(),
         }
     }

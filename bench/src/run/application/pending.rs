@@ -29,6 +29,8 @@ pub struct Replies {
     pub late: u64,
     /// When the last reply to any record of the load came.
     pub last_heard: Option<Duration>,
+    /// The seconds in which a reader of the reply topics had no time left.
+    pub saturated_s: u64,
     /// Records in the reply topics that answer no record of the load.
     pub others: u64,
     /// Those of them that lack the place to match by, and why the first one does.
@@ -71,6 +73,9 @@ pub struct Pending {
     lanes: Vec<Lane>,
     /// The records that have neither a reply nor reached their timeout.
     open: u64,
+    /// The unanswered records less the late replies, and when that last fell.
+    owed: u64,
+    repaid_at: Option<Duration>,
     timeout: Duration,
     warmup: Duration,
     replies: Replies,
@@ -81,6 +86,8 @@ impl Pending {
         Self {
             lanes: vec![Lane::default(); load.producers as usize],
             open: 0,
+            owed: 0,
+            repaid_at: None,
             timeout: load.reply_timeout(),
             warmup: load.warmup(),
             replies: Replies::default(),
@@ -118,6 +125,10 @@ impl Pending {
         let counted = u64::from(sequence >= lane.warm_up_records);
         let Some(at) = sequence.checked_sub(lane.first) else {
             self.replies.late += counted;
+            if self.owed > 0 {
+                self.owed -= 1;
+                self.repaid_at = Some(now);
+            }
             return Some(());
         };
         let slot = lane.dues_ns.get_mut(usize::try_from(at).ok()?)?;
@@ -148,11 +159,22 @@ impl Pending {
                 if slot & ANSWERED == 0 {
                     let due = Duration::from_nanos(slot);
                     self.open -= 1;
+                    self.owed += 1;
                     self.replies.second(due).unanswered += 1;
                     self.replies.unanswered += u64::from(due >= self.warmup);
                 }
             }
         }
+    }
+
+    pub fn note_saturated_second(&mut self) {
+        self.replies.saturated_s += 1;
+    }
+
+    /// When the application last worked off a record that had timed out. Replies that never end,
+    /// such as those of a retry loop, stop counting once they outnumber those records.
+    pub fn repaid_at(&self) -> Option<Duration> {
+        self.repaid_at
     }
 
     pub fn open(&self) -> u64 {

@@ -1,6 +1,9 @@
 //! Reads the reply topics from their ends, without a group, and finds the record of each reply.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use millrace_net::client::{
     admin::{Admin, OffsetSpec},
@@ -43,6 +46,8 @@ pub struct Matcher {
     pub identity: Identity,
     pub place: Place,
     pub schemas: Option<Arc<dyn Schemas>>,
+    /// Whether the unique value may be a number.
+    pub has_numbers: bool,
 }
 
 impl Matcher {
@@ -52,7 +57,8 @@ impl Matcher {
             Place::Key => {
                 let as_it_is = find(record.key.ok_or("it has no key")?);
                 // A string stays readable in every format, but a number does not.
-                let decoded = || find(self.decode(&Frame::of_key(record)?).ok()?.as_bytes());
+                let frame = Frame::of_key(record).filter(|_| self.has_numbers);
+                let decoded = || find(self.decode(&frame?).ok()?.as_bytes());
                 Ok(as_it_is.or_else(decoded))
             }
             Place::Header(name) => {
@@ -68,9 +74,11 @@ impl Matcher {
                         None => path.text_in(self.decode(&frame)?.as_bytes()),
                         of_json_schema => of_json_schema,
                     },
+                    // Other traffic is not worth parsing.
+                    None if find(value).is_none() => return Ok(None),
                     None => path.text_in(value),
                 };
-                Ok(find(field.ok_or("its value is no JSON, or lacks the field")?.as_bytes()))
+                Ok(find(field.ok_or("its value is not JSON or lacks the field")?.as_bytes()))
             }
         }
     }
@@ -99,6 +107,11 @@ impl Reader {
         // This connects to the leaders. No record of the load exists yet.
         consumer.poll_each(Duration::ZERO, &mut |_| {})?;
         Ok(Self { consumer, matcher })
+    }
+
+    /// When the replies of the last poll could first be read.
+    pub fn readable_at(&self) -> Instant {
+        self.consumer.readable_at()
     }
 
     /// Adds the next replies to `found`.

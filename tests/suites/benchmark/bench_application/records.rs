@@ -5,7 +5,8 @@ use super::*;
 #[test]
 fn a_dry_run_prints_three_records_from_files_as_windows_saves_them() {
     let (_broker, _, shop) = start();
-    let template = "\u{feff}{\r\n  \"n\": {{seq}},\r\n  \"to\": \"{{csv name}}\",\r\n  \"age\": {{csv age}}\r\n}\r\n";
+    let template = "\u{feff}{\r\n  \"n\": {{seq}},\r\n  \"to\": \"{{csv name}}\",\r\n  \
+        \"age\": {{csv age}}\r\n}\r\n";
     let table = "\u{feff}Name;Age\r\n\"Ann \"\"A;B\"\"\";31\r\nBob\u{1b}[2J;\r\n";
     let table = Vec::from_iter(table.encode_utf16().flat_map(u16::to_le_bytes));
     let [template, table] = [shop.save("order.json", template), shop.save("people.csv", table)];
@@ -36,7 +37,8 @@ fn records_of_each_format_are_generated_and_their_replies_decoded() {
     registry.register("json", &json!({"schemaType": "JSON", "schema": schema}));
     registry.register("long", &json!({"schema": "\"long\""}));
     let template = r#"--value-template={"id": {{seq}}, "reference": {{uuid}}, "at": {{time ms}},
-        "total": {{number 0.01 999.99}}, "state": "{{choice NEW,PAID}}", "note": null, "items": []}"#;
+        "total": {{number 0.01 999.99}}, "state": "{{choice NEW,PAID}}",
+        "note": null, "items": []}"#;
     let line = format!(
         "run --reply-topic=confirmations --rate=20 --duration=1 --warmup=0 --reply-timeout=120 \
          --registry={}",

@@ -34,6 +34,14 @@ fn slow() -> Answer {
     })
 }
 
+/// With one partition of orders, the service gets the records in the order in which they were due.
+fn start_in_order() -> (Broker, Shop) {
+    let (broker, _, shop) = start();
+    shop.done("topics delete --topic orders");
+    shop.done("topics create --topic orders --partitions 1");
+    (broker, shop)
+}
+
 #[test]
 fn dropped_and_repeated_replies_are_counted_exactly_and_judged() {
     let (_broker, _, shop) = start();
@@ -48,6 +56,7 @@ fn dropped_and_repeated_replies_are_counted_exactly_and_judged() {
     let page = shop.text("out/report.html");
     let first_section = page.split("<section><h2>").nth(1).expect("a section");
     assert!(first_section.starts_with("Reply latency against the rate"), "{first_section}");
+    assert!(page.contains("1 broker, replication factor 1"));
     assert!(shop.text("out/result.csv").contains("unanswered_records"));
 }
 
@@ -65,10 +74,7 @@ fn the_median_is_within_5_ms_of_the_applications_delay() {
 
 #[test]
 fn a_pause_shows_in_every_record_that_it_delayed() {
-    let (_broker, _, shop) = start();
-    // The record 101 is due after one second. The other partitions could be read before it.
-    shop.done("topics delete --topic orders");
-    shop.done("topics create --topic orders --partitions 1");
+    let (_broker, shop) = start_in_order();
     let pausing: Answer = Box::new(|number, record| {
         thread::sleep(Duration::from_secs(if number == 100 { 2 } else { 0 }));
         vec![(Duration::ZERO, record)]
@@ -88,7 +94,7 @@ fn a_pause_shows_in_every_record_that_it_delayed() {
 #[test]
 fn a_record_holds_only_what_was_asked_for_and_other_replies_are_ignored() {
     let (_broker, _, shop) = start();
-    let (seen, records) = std::sync::mpsc::channel();
+    let (seen, records) = std::sync::mpsc::sync_channel(1_000);
     let mut earlier: Vec<OwnedMessage> = Vec::new();
     // Each record of the second load also brings back a reply to the first.
     let answer: Answer = Box::new(move |number, record| {
@@ -138,6 +144,35 @@ fn a_field_is_found_at_another_path_and_a_wrong_path_is_named() {
 }
 
 #[test]
+fn an_unanswered_record_misses_a_limit_on_the_latency_unless_it_is_allowed() {
+    let (_broker, _, shop) = start();
+    let every_other: Answer =
+        Box::new(|number, record| vec![(Duration::ZERO, record); usize::from(number % 2 == 0)]);
+    let _service = Service::start(&shop.bootstrap, every_other);
+    let line = format!("{REPLIES} --rate=20 --duration=1 --reply-timeout=15 --limit=reply.p99=20s");
+    let missed = shop.measure(&line, &[]).limits.remove(0);
+    assert!(!missed.holds && missed.outcome.contains("beyond the timeout"), "{missed:?}");
+    assert!(shop.measure(&line, &["--limit=unanswered=100%"]).limits.iter().all(|it| it.holds));
+}
+
+#[test]
+fn replies_that_never_end_do_not_hold_up_the_next_load() {
+    let (_broker, _, shop) = start();
+    let for_ten_minutes = |_, record: OwnedMessage| {
+        (0..2_000).map(|it| (Duration::from_millis(300) * it, record.clone())).collect()
+    };
+    let _service = Service::start(&shop.bootstrap, Box::new(for_ten_minutes));
+    shop.attempt(
+        &format!("{REPLIES} --rate=1 --duration=1 --repetitions=2 --reply-timeout=4"),
+        &[],
+    );
+    // The first load has ended long before the replies to its record.
+    let ends = shop.done("offsets get --topic confirmations");
+    let replies = ends.lines().filter_map(|it| it.rsplit(':').next()?.parse::<u32>().ok());
+    assert!(shop.result().repetitions.len() == 2 && replies.sum::<u32>() < 400);
+}
+
+#[test]
 fn a_reply_counts_only_if_its_transaction_commits() {
     let (_broker, _, shop) = start();
     let mut config = librdkafka(&shop.bootstrap);
@@ -162,7 +197,7 @@ fn a_reply_counts_only_if_its_transaction_commits() {
 
 #[test]
 fn a_step_above_the_applications_capacity_falls_behind_and_a_result_replays_and_compares() {
-    let (_broker, _, shop) = start();
+    let (_broker, shop) = start_in_order();
     let _service = Service::start(&shop.bootstrap, slow());
     let steps = format!("{REPLIES} --rate-steps=20:1s,600:3s --duration=4 {PATIENT}");
     let rates = shop.measure(&steps, &[]).rates;

@@ -32,7 +32,16 @@ fn the_lag_of_a_stopped_group_is_charted_and_judged_and_the_group_stays_as_it_is
     assert!(!target.limits[1].holds);
     assert!(target.lag_max_s.is_none_or(|it| it > 3.0), "{:?}", target.lag_max_s);
     assert_eq!((before.len(), &before), (3, &offsets()));
-    assert!(shop.text("out/report.html").contains("Lag in records"));
+    let page = shop.text("out/report.html");
+    assert!(page.contains("Lag in records") && page.contains("a rate must last for 15 s"));
+
+    shop.done("groups reset-offsets --group other --topic confirmations --to-latest --execute");
+    let output = shop.attempt(&format!("{line} --duration=1").replace("idle", "other"), &[]);
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.code() == Some(3) && said.contains("does not read topic orders"),
+        "{said}"
+    );
 }
 
 #[test]
@@ -83,6 +92,9 @@ fn a_mistake_is_named_before_anything_is_sent() {
         (&[replies, "--driver=java"], "--driver"),
         (&[replies, "--workers=127.0.0.1:1"], "workers"),
         (&[replies, "--limit=lost=0"], "not read back"),
+        (&[replies, "--limit=p99=1s"], "put reply. in front"),
+        (&["--value-template=templates/order"], "templates/order"),
+        (&["--vary=value-template=a,b"], "must not hold your records"),
         (&["--limit=reply.p99=1s"], "add --reply-topic"),
         (&["--limit=lag=5s"], "add --watch-group"),
         (&["--value-template={{sequence}}"], "expected {{seq}}"),
@@ -100,7 +112,7 @@ fn a_mistake_is_named_before_anything_is_sent() {
     assert_eq!(shop.done("offsets get --topic orders"), "orders:0:0\norders:1:0\norders:2:0\n");
     assert_eq!(shop.done("topics list").lines().filter(|it| !it.starts_with('_')).count(), 2);
 
-    let line = "run --value-template=a --rate=5 --duration=1 --warmup=0";
+    let line = "run --value-template=a --rate=5 --duration=3 --warmup=0";
     shop.measure(line, &[]);
     let mut again = shop.arguments(line, &[replies]);
     again.retain(|it| it != "--allow-used-topic");

@@ -113,10 +113,7 @@ impl Replay {
             !it.payload_file.is_empty() && !is_given("payload_file")
                 || !it.payload_topic.is_empty() && !is_given("payload_topic")
         };
-        let varies_texts = |it: &Workload| {
-            [&it.key_template, &it.value_template, &it.csv_file] != texts.map(|it| it.1)
-        };
-        if points.any(|it| varies_texts(&it) || is_foreign(it)) {
+        if points.any(is_foreign) {
             return Err(Failure::line(
                 "a replay reads no file and no topic that the result names; pass --payload-file or \
                  --payload-topic again, or choose a --payload",

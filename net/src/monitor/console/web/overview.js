@@ -5,7 +5,7 @@ import { chart, linearScale, logScale } from "./charts.js";
 import { byId, html, note, show, span } from "./dom.js";
 import { bar, colour, setNodes, table } from "./parts.js";
 import { shardLink } from "./shards.js";
-import { NONE, age, bytes, count, latency, plural, rate } from "./units.js";
+import { NONE, age, bytes, count, latency, plural, rate, time } from "./units.js";
 
 /**
  * A point has the ID, the records per second and the bytes per second of each leader.
@@ -15,6 +15,9 @@ import { NONE, age, bytes, count, latency, plural, rate } from "./units.js";
 
 /** A larger cluster's charts have only the total. */
 const NODES_IN_CHART = 6;
+
+/** The cluster's charts say when they began if the node's own charts are older by this much. */
+const LATE_START_MS = 10_000;
 
 /** @type {(overview: any) => string} */
 const own = (overview) => (overview.node === null ? "this node" : `node ${overview.node}`);
@@ -142,6 +145,11 @@ function drawCluster(overview, traffic) {
   chart("cluster-records", records, points, series("records"), linearScale, count);
   const size = "Bytes produced, by leader";
   chart("cluster-bytes", size, points, series("bytes"), linearScale, known(rate));
+  const began = points[0]?.timeMs ?? Infinity;
+  const since = points.length > 0 ? `began at ${time(began)}` : "begin in a moment";
+  const isYoung = began - (overview.points[0]?.timeMs ?? 0) > LATE_START_MS;
+  const cause = "because the cluster is sampled only while a console is open";
+  note("cluster-began", isYoung && `These two charts ${since}, ${cause}.`);
   note("cluster-problem", traffic.problem && `These figures are incomplete: ${traffic.problem}`);
 }
 
