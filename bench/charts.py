@@ -64,7 +64,6 @@ class Panel:
 CPU = Panel("Broker CPU per record, µs", "cpu_us_per_record")
 CHARTS = {
     "latency": (PACED, [Panel("Acknowledgement p50, ms", "p50_ms"), Panel("Acknowledgement p99, ms", "p99_ms"), CPU]),
-    "capacity": (CAPACITY, [Panel("Thousand records/s on one core", "records_per_s", 1e-3), CPU]),
     "throughput": (MAXIMUM, [Panel("Maximum, MB/s", "records_per_s", 1024 / 1e6), CPU]),
 }
 
@@ -153,6 +152,27 @@ def draw_chart(runs: Runs, loads: dict[str, str], panels: list[Panel], path: Pat
     figure.savefig(path, dpi=110, metadata={"Software": None})
 
 
+def draw_ratios(runs: Runs, loads: dict[str, str], path: Path) -> None:
+    """Each bar is Millrace's median rate over Kafka's. Its line spans Millrace's runs."""
+    figure = Figure(figsize=(8, 0.9 + 0.5 * len(loads)), layout="constrained")
+    axes = figure.subplots()
+    for position, load in enumerate(loads):
+        own, kafka = runs.of(load, "millrace"), median_rate(runs.of(load, "kafka"))
+        ratios = [run.figures["records_per_s"] / kafka for run in own]
+        axes.barh(position, statistics.median(ratios), height=0.7, color=SERVERS[0][2])
+        axes.hlines(position, min(ratios), max(ratios), color="#222222", linewidth=0.8)
+        text, end = f"{statistics.median(ratios):.1f} \N{MULTIPLICATION SIGN}", (max(ratios), position)
+        axes.annotate(text, end, xytext=(5, 0), textcoords="offset points", va="center", weight="bold")
+    axes.axvline(1, color=SERVERS[1][2], linewidth=2.5)
+    axes.set_title("Millrace's maximum rate on one core, as a multiple of Kafka's", loc="left", fontsize=11)
+    axes.set_yticks(range(len(loads)), [label.replace("\n", " ") for label in loads.values()])
+    axes.set_xticks([1], ["Kafka"])
+    axes.set_ylim(len(loads) - 0.5, -0.5)
+    axes.margins(x=0.12)
+    axes.spines[["top", "right"]].set_visible(False)
+    figure.savefig(path, dpi=110, metadata={"Software": None})
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("result", type=Path, help="the folder OUT of either script")
@@ -167,11 +187,16 @@ def main() -> None:
         }
         for name, (loads, panels) in charts.items():
             draw_chart(runs, loads, panels, arguments.out / f"{name}.png")
+        compared = {
+            load: label for load, label in CAPACITY.items() if runs.of(load, "millrace") and runs.of(load, "kafka")
+        }
+        if compared:
+            draw_ratios(runs, compared, arguments.out / "capacity.png")
     except OSError as error:
         sys.exit(f"charts.py: {error}")
     except (KeyError, TypeError, ValueError) as error:
         sys.exit(f"charts.py: {arguments.result} has a file of another format ({error!r})")
-    if not charts:
+    if not charts and not compared:
         sys.exit(f"charts.py: {arguments.result} has no runs of performance.sh or ceiling.sh")
 
 

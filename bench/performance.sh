@@ -32,8 +32,6 @@ plan capacity 1310 "$bench" capacity --targets millrace,kafka "$settled" --durat
 plan retention 720 "$bench" --targets millrace+$checks,kafka+$checks "$settled" --rate 25k \
   --partitions 3 --batch-size 64k --topic-config retention.bytes=268435456 --duration 300
 plan maximum 850 RUNS=5 DURATION=20 WARMUP=2 PREHEAT=120 KAFKA_HEAP=6g ceiling.sh OUT maximum
-plan epoll 260 "$bench" --targets millrace+millrace.io.backend=epoll,millrace --rate 10k \
-  --linger-ms 0 --vary mode=paced,saturate --warmup 1 --duration 10 --repetitions 5
 plan production-day 1700 "$bench" production-day --targets millrace-3,kafka-3 "$settled"
 plan startup 60 RUNS=5 startup.py OUT
 plan growth 70 growth.sh OUT
@@ -41,6 +39,8 @@ cited=("${sections[@]}")
 
 # These run only if they are named. Their runs are short, so they give rough figures.
 plan core-costs 500 RUNS=5 DURATION=6 core-costs.sh OUT
+plan epoll 260 "$bench" --targets millrace+millrace.io.backend=epoll,millrace --rate 10k \
+  --linger-ms 0 --vary mode=paced,saturate --warmup 1 --duration 10 --repetitions 5
 plan one-node 1890 RUNS=3 DURATION=4 LONG_RUNS=3 LONG_DURATION=15 FACTOR=64 PREHEAT=120 ceiling.sh OUT
 plan busy-disk 125 BROKERS=millrace DEVICES=basic busy-disk.sh OUT replay catchup compaction read
 plan replicated 185 millrace bench run --out OUT --targets millrace-3+shards=1,kafka-3 --cpus shared \

@@ -18,7 +18,7 @@ pub struct Block {
 }
 
 impl Block {
-    /// Anything that is not recognized as settings or as log lines counts as commands.
+    /// Anything that is not recognized as settings, output or log lines counts as commands.
     pub fn has_commands(&self) -> bool {
         let word = self.text.split_whitespace().next().unwrap_or_default();
         let is_setting = word.split_once('=').is_some_and(|(name, _)| name.contains('.'))
@@ -27,7 +27,7 @@ impl Block {
             || word.starts_with(|it: char| it.is_ascii_digit());
         !is_setting
             && !is_log
-            && !["properties", "json", "toml", "yaml"].contains(&self.language.as_str())
+            && !["output", "properties", "json", "toml", "yaml"].contains(&self.language.as_str())
     }
 }
 
