@@ -59,7 +59,12 @@ impl Page {
         let lines = lines.filter_map(|it| it.trim().strip_prefix("millrace "));
         let lines = lines.filter(|it| it.starts_with(|letter: char| letter.is_ascii_lowercase()));
         let words = |line: &str| {
-            let words = line.split_whitespace();
+            let mut is_quoted = false;
+            let ends_word = |letter: char| {
+                is_quoted ^= letter == '\'';
+                letter.is_whitespace() && !is_quoted
+            };
+            let words = line.split(ends_word).filter(|it| !it.is_empty());
             let words = words.take_while(|it| !["|", ">", "2>", "<", "#", "&", "..."].contains(it));
             // `N` stands for any number.
             words.map(|it| if it == "N" { "1" } else { it }.replace(['\'', '"'], "")).collect()
