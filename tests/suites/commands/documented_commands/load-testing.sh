@@ -13,3 +13,5 @@ run '--rate-steps' "s/:10s/:1s/g; s/--duration 30/--duration 3 --reply-timeout 1
 printed ' 0 unanswered'
 run '--dry-run'
 printed '^  key: Zoë$'
+run '--topic echo' "s|bench/order|$REPOSITORY/&|; s/--rate 50k --duration 60/--rate 20 --duration 1 --warmup 0 --reply-timeout 120/; $valid_or_late"
+printed ' 0 unanswered'
