@@ -2,7 +2,12 @@
 //!
 //! Invariant: no error, notice or result quotes a value.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    panic::{RefUnwindSafe, UnwindSafe},
+    path::Path,
+    sync::Arc,
+};
 
 use millrace_engine::text::{escape_controls, has_extension};
 use millrace_net::client::error::{ClientError, Result};
@@ -45,6 +50,10 @@ pub struct Samples {
     /// That of the topic that was read last.
     shape: Option<Shape>,
 }
+
+// Released code may rely on these. Templates never change, and a registry guards its own state.
+impl UnwindSafe for Samples {}
+impl RefUnwindSafe for Samples {}
 
 impl Samples {
     /// Reads the payload files of `scenario`, so that a bad one is refused before a broker starts.
