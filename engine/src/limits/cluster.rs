@@ -69,7 +69,7 @@ pub(crate) const LOCAL_FOUNDING_DELAY: Duration = PEER_RECONNECT_PAUSE.saturatin
 /// How much longer it waits for each silent voter that is listed before it.
 pub(crate) const FOUNDING_STAGGER: Duration = Duration::from_secs(2);
 
-/// A link that delivers no byte for this long is closed.
+/// A link that delivers no frame, and no part of a long one, for this long is closed.
 pub const PEER_IDLE_MS: u64 = 5_000;
 
 /// Connections that the peer listener serves at a time, per thread.

@@ -2,6 +2,9 @@
 //!
 //! The checksum covers everything, so it also protects the offset and leader epoch of each record
 //! batch, which a batch's own CRC does not. Memory grows only with the bytes that have arrived.
+//!
+//! The checksum can be verified only at the frame's end, which a corrupt length puts off for as
+//! long as later frames take to fill it. So a long frame repeats its lengths before its header.
 
 use std::{fmt, ops::Range, rc::Rc};
 
@@ -27,6 +30,8 @@ use crate::{
 const VERSION: u32 = 1;
 const PREFIX_BYTES: usize = 16;
 const CHECKSUM_AT: usize = 12;
+/// A frame with more than this after its prefix repeats its lengths.
+const LONG_FRAME_BYTES: usize = 4 << 10;
 
 /// A type that can be the header of a frame.
 pub(crate) trait Message: Sized {
@@ -84,17 +89,21 @@ pub(crate) fn encode_start(
     known: &[(Range<usize>, u32)],
 ) -> Slice {
     let header = header.encode();
-    let length = |bytes: usize| length_field(bytes).to_le_bytes();
-    let mut start = [VERSION.to_le_bytes(), length(header.len()), length(payload.len())].concat();
-    let (mut crc, mut at) = (crc32c_append(crc32c(&start), &header), 0);
+    // An archive is read from its end, so every release skips aligned bytes in front of it.
+    let copy_bytes = if header.len() + payload.len() > LONG_FRAME_BYTES { PREFIX_BYTES } else { 0 };
+    let words = [VERSION, length_field(copy_bytes + header.len()), length_field(payload.len()), 0];
+    let words = words.map(u32::to_le_bytes);
+    let prefix = &words.as_flattened()[..CHECKSUM_AT];
+    let copy = &words.as_flattened()[..copy_bytes];
+    let mut crc = crc32c_append(crc32c_append(crc32c(prefix), copy), &header);
+    let mut at = 0;
     for (part, checksum) in known {
         crc =
             crc32c_combine(read(crc, payload, at..part.start), *checksum, length_field(part.len()));
         at = part.end;
     }
-    start.extend(read(crc, payload, at..payload.len()).to_le_bytes());
-    start.extend_from_slice(&header);
-    Slice::copy_of(&start)
+    let checksum = read(crc, payload, at..payload.len()).to_le_bytes();
+    Slice::copy_of(&[prefix, &checksum, copy, &header].concat())
 }
 
 fn length_field(bytes: usize) -> u32 {
@@ -117,7 +126,7 @@ fn read(mut crc: u32, bytes: &Chain, part: Range<usize>) -> u32 {
 
 /// The length of the frame at the start of `bytes`, or `None` while its prefix is incomplete.
 pub(crate) fn length_of(bytes: &Chain) -> Result<Option<usize>, FrameError> {
-    let Some([version, header, payload, _]) = prefix_of(bytes) else { return Ok(None) };
+    let Some([version, header, payload, _]) = prefix_at(bytes, 0) else { return Ok(None) };
     if version != VERSION {
         return Err(FrameError::Version(version));
     }
@@ -125,16 +134,23 @@ pub(crate) fn length_of(bytes: &Chain) -> Result<Option<usize>, FrameError> {
     if length > PEER_FRAME_BYTES_MAX { Err(FrameError::Corrupt) } else { Ok(Some(length)) }
 }
 
-fn prefix_of(bytes: &Chain) -> Option<[u32; 4]> {
+/// Whether the frame at the start of `bytes` is complete, or has shown that its lengths are right.
+fn has_known_end(bytes: &Chain) -> bool {
+    let is_repeated = |(prefix, copy): ([u32; 4], [u32; 4])| prefix[..3] == copy[..3];
+    matches!(length_of(bytes), Ok(Some(length)) if length <= bytes.len())
+        || prefix_at(bytes, 0).zip(prefix_at(bytes, PREFIX_BYTES)).is_some_and(is_repeated)
+}
+
+fn prefix_at(bytes: &Chain, at: usize) -> Option<[u32; 4]> {
     let mut prefix = [0; PREFIX_BYTES];
-    (bytes.len() >= PREFIX_BYTES).then(|| bytes.copy_to(0, &mut prefix))?;
+    (bytes.len() >= at + PREFIX_BYTES).then(|| bytes.copy_to(at, &mut prefix))?;
     let (words, _) = prefix.as_chunks::<4>();
     Some(std::array::from_fn(|at| u32::from_le_bytes(words[at])))
 }
 
 /// Checks one whole frame, and returns its header and payload.
 pub(crate) fn decode<T: Message>(frame: &Chain) -> Result<(T, Chain), FrameError> {
-    let prefix = prefix_of(frame).filter(|_| length_of(frame) == Ok(Some(frame.len())));
+    let prefix = prefix_at(frame, 0).filter(|_| length_of(frame) == Ok(Some(frame.len())));
     let [_, header_bytes, _, stored_crc] = prefix.ok_or(FrameError::Corrupt)?;
     if read(read(0, frame, 0..CHECKSUM_AT), frame, PREFIX_BYTES..frame.len()) != stored_crc {
         return Err(FrameError::Corrupt);
@@ -161,7 +177,8 @@ impl FrameReader {
 
     /// The next frame. Dropping the future loses no bytes. After an error the link is useless.
     ///
-    /// It calls `has_received` whenever bytes arrive, because a long frame may take any time.
+    /// It calls `has_received` for each part of a long frame, which may take any time. Bytes that
+    /// follow a corrupt length do not count, so the caller's timeout ends such a link.
     pub(crate) async fn next<T: Message>(
         &mut self,
         has_received: impl Fn(),
@@ -174,17 +191,73 @@ impl FrameReader {
                 return decode(&frame);
             }
             let piece = self.link.receive().await.ok_or(FrameError::Closed)?;
-            has_received();
             let may_pin = self.unread.slices().len() < 8 && available < PEER_PINNED_BYTES_MAX;
             self.unread.push(if may_pin { piece } else { Slice::copy_of(&piece) });
+            if has_known_end(&self.unread) {
+                has_received();
+            }
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        cell::{Cell, RefCell},
+        collections::VecDeque,
+        io,
+        pin::pin,
+        task::{Context, Poll, Waker},
+    };
+
     use super::*;
-    use crate::peer::replication::ToFollower;
+    use crate::{io::link::LocalFuture, peer::replication::ToFollower};
+
+    /// Delivers its pieces, and is closed then.
+    struct Pieces(RefCell<VecDeque<Slice>>);
+
+    impl Link for Pieces {
+        fn receive(&self) -> LocalFuture<'_, Option<Slice>> {
+            Box::pin(async { self.0.borrow_mut().pop_front() })
+        }
+
+        fn send<'a>(&'a self, _bytes: &'a Chain) -> LocalFuture<'a, io::Result<()>> {
+            unreachable!("a reader sends nothing")
+        }
+
+        fn close(&self) {}
+    }
+
+    /// Reads one frame from pieces of 100 bytes. Also returns how many were signs of life.
+    fn receive(bytes: &[u8]) -> (Result<Vec<ToFollower>, FrameError>, usize) {
+        let pieces = bytes.chunks(100).map(Slice::copy_of).collect();
+        let mut reader = FrameReader::new(Rc::new(Pieces(RefCell::new(pieces))));
+        let signs = Cell::new(0);
+        let next = pin!(reader.next(|| signs.update(|count| count + 1)));
+        let Poll::Ready(frame) = next.poll(&mut Context::from_waker(Waker::noop())) else {
+            panic!("the link never waits");
+        };
+        (frame.map(|(header, _)| header), signs.get())
+    }
+
+    #[test]
+    fn each_part_of_a_long_frame_is_a_sign_of_life_but_nothing_after_a_corrupt_length() {
+        let header = vec![ToFollower::Restart { session: 7, log_start: 9 }];
+        let keepalives = encode(&Vec::<ToFollower>::new(), &Chain::new()).to_vec().repeat(500);
+        for payload_bytes in [0, 300, LONG_FRAME_BYTES, 20_000] {
+            let frame = encode(&header, &chain(&vec![7; payload_bytes])).to_vec();
+            let is_long = payload_bytes >= LONG_FRAME_BYTES;
+            let signs = if is_long { frame.len().div_ceil(100) } else { 1 };
+            assert_eq!(receive(&frame), (Ok(header.clone()), signs));
+            for bit in 32..CHECKSUM_AT * 8 {
+                let mut bytes = [&frame[..], &keepalives].concat();
+                bytes[bit / 8] ^= 1 << (bit % 8);
+                let (result, signs) = receive(&bytes);
+                let is_rejected = result == Err(FrameError::Corrupt);
+                assert!(result.is_err() && signs <= usize::from(is_rejected), "bit {bit}: {signs}");
+            }
+        }
+    }
 
     fn chain(bytes: &[u8]) -> Chain {
         Chain::from(Slice::copy_of(bytes))
