@@ -97,8 +97,9 @@ pub(super) struct Downstream<E: Env> {
     is_polling: Cell<bool>,
     /// Requests about transactions that are being served.
     calls: Cell<usize>,
-    /// The time since any byte has come, and since credit has come for what is in flight.
+    /// The time since a frame, or a part of a long one, has arrived.
     silent_ms: Cell<u64>,
+    /// The time since credit has arrived for what is in flight.
     creditless_ms: Cell<u64>,
     has_work: Signal,
 }
