@@ -119,6 +119,7 @@ impl<'r> Winner<'_, 'r> {
         let [low, high] = [latency.lowest, latency.highest].map(units::duration);
         match point.repetitions.len() {
             1 => "one short run".to_owned(),
+            runs if self.saves_cpu() => format!("latency {low} to {high} in {runs} short runs"),
             runs => format!("{low} to {high} in {runs} short runs"),
         }
     }
@@ -290,6 +291,18 @@ impl<'r> Winner<'_, 'r> {
         ))
     }
 
+    /// Whether CPU time is the reason to leave present settings that keep the limit too.
+    fn saves_cpu(&self) -> bool {
+        let question = self.advice.question;
+        let is_dearer = |present: &TargetFigures| {
+            judge::fit(present, question) != Fit::Misses
+                && cpu_us(present).median > cpu_us(self.point).median
+        };
+        question.prefer == Preference::Cpu
+            && self.best.fit != Fit::Misses
+            && self.present().is_some_and(is_dearer)
+    }
+
     /// A card with the figures of `point`, and the `lines` of its settings.
     fn figures(&self, heading: Element, point: &TargetFigures, lines: &str) -> Element {
         let batches = point.stored_batches.as_ref();
@@ -297,19 +310,22 @@ impl<'r> Winner<'_, 'r> {
             "0" => ("p99 until sent", point.ack_latency_us.p99),
             _ => ("p99 end-to-end", point.end_to_end_latency_us.as_ref().and_then(|it| it.p99)),
         };
+        let latency_name =
+            format!("p{} {}", self.advice.question.percentile, sweep::latency_name(point));
+        let latency = (latency_name.as_str(), units::duration(latency_us(point).median));
+        let cpu = ("CPU per record", units::duration(cpu_us(point).median));
+        let (large, small) = if self.saves_cpu() { (cpu, latency) } else { (latency, cpu) };
         let facts = [
+            small,
             (other.0, units::or_missing(other.1, units::duration)),
-            ("CPU per record", units::duration(cpu_us(point).median)),
             ("records per batch", units::or_missing(batches.map(|it| it.records), units::number)),
             ("max. records/s", self.maximum(point)),
         ];
         let facts = facts.into_iter().filter(|it| it.1 != units::MISSING);
-        let (percentile, kind) = (self.advice.question.percentile, sweep::latency_name(point));
-        let meaning = format!("p{percentile} {kind}\n{}", self.runs(point));
-        let latency = units::duration(latency_us(point).median);
+        let meaning = format!("{}\n{}", large.0, self.runs(point));
         element("article")
             .child(heading)
-            .child(element("p").with("class", "large").text(latency))
+            .child(element("p").with("class", "large").text(large.1))
             .child(element("p").with("class", "soft lines").text(meaning))
             .child(element("dl").children(facts.map(term)))
             .children(self.maximum_note(point))

@@ -34,6 +34,19 @@ fn every_output_of_an_exploration_has_its_answer_and_keeps_names_text() {
 }
 
 #[test]
+fn the_large_figures_of_an_exploration_are_the_reason_for_its_advice() {
+    let large_figures = |limit_ms, prefer| -> Vec<String> {
+        let page = render_html(&[explored(limit_ms, prefer, plausible)]).replace('\u{a0}', " ");
+        let figures = page.split(r#"class="large">"#).skip(1).take(2);
+        figures.filter_map(|it| Some(it.split_once('<')?.0.to_owned())).collect()
+    };
+    assert_eq!(large_figures(27.0, Preference::Cpu), ["11.7 µs", "16.7 µs"]);
+    assert_eq!(large_figures(27.0, Preference::Latency), ["3 ms", "8 ms"]);
+    // The present settings miss this limit.
+    assert_eq!(large_figures(6.0, Preference::Cpu), ["3 ms", "8 ms"]);
+}
+
+#[test]
 fn the_host_is_blamed_only_for_a_tail_that_its_stalls_reach() {
     let blame = |stall_p99_us| {
         host::blame(&TargetFigures {
