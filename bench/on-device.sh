@@ -5,20 +5,30 @@
 #
 #   fast     about 0.02 ms and no cap: the latency of a server's NVMe drive. It is a loop device over
 #            /dev/shm, without a volatile write cache.
-#   volume   1 ms, 3,000 requests/s, 125 MB/s: a basic cloud volume
+#   volume   1 ms, 3,000 requests/s, 125 MB/s: a basic cloud volume. It may have 256 MiB of dirty
+#            pages, so that a short load meets the cap as a long one would. That needs Linux 6.2.
 #
 # The results are copied to OUT/DEVICE. Both devices use the host's CPUs and keep their data in its
 # memory. Needs root, xfsprogs, what performance.sh needs, and for `volume` the test program
-# `imitated_disk` on the PATH or in IMITATED_BIN. GIB (16) is the size of the device.
+# `imitated_disk` on the PATH or in IMITATED_BIN. GIB (10) is the size of the device.
 set -euo pipefail
 # shellcheck source=bench/harness.sh
 source "$(dirname "$(realpath "$0")")/harness.sh"
 [[ $# -ge 3 && $1 =~ ^(fast|volume)$ ]] || fail 'usage: on-device.sh {fast|volume} OUT SECTION...'
-device=$1 out=$(realpath -m "$2") gib=${GIB:-16}
+device=$1 out=$(realpath -m "$2") gib=${GIB:-10}
+
+# A loop device keeps these limits, so they are set back.
+limit_dirty_pages() {
+  bdi=${IMITATED_STAT%/stat}/bdi
+  trap 'echo 0 > "$bdi/strict_limit"; echo 100 > "$bdi/max_ratio"' EXIT
+  echo 1 > "$bdi/strict_limit"
+  echo $((256 << 20)) > "$bdi/max_bytes"
+}
 
 # This script runs itself while the device is mounted.
 if [ -n "${ON_DEVICE:-}" ]; then
   status=0
+  [ "$device" = fast ] || limit_dirty_pages
   "$here/performance.sh" "$ON_DEVICE/$device" "${@:3}" || status=$?
   cp -r "$ON_DEVICE/$device" "$out"
   exit "$status"

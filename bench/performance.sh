@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Measures everything in docs/performance.md except core-costs, in under two hours.
+# Measures what docs/performance.md reports for this host's disk, in under two hours. on-device.sh
+# runs the sections on an imitated device.
 #
 #   performance.sh OUT [SECTION...]   runs these sections, or those up to `growth`
 #   performance.sh --list             prints each section's planned seconds and its command
@@ -22,22 +23,30 @@ declare -A planned_s=() commands=()
 plan() { sections+=("$1") planned_s[$1]=$2 commands[$1]=${*:3}; }
 
 bench='millrace bench run --out OUT'
-settled='--preheat-limit 300'
-paced="$bench --targets millrace,kafka $settled --linger-ms 0 --duration 60 --repetitions 5"
+settled='--preheat-limit 600'
+both="--targets millrace,kafka $settled --repetitions 5"
+paced="$bench $both --warmup 2 --duration 10"
 checks=log.retention.check.interval.ms=15000
 
-plan latency-1k 1000 "$paced" --rate 1k
-plan latency-10k 1010 "$paced" --rate 10k
-plan capacity 1310 "$bench" capacity --targets millrace,kafka "$settled" --duration 8 --repetitions 5
+plan latency-1k 600 "$paced" --rate 1k --linger-ms 0
+plan latency-20k 300 "$paced" --rate 20k
+plan capacity 1310 "$bench" capacity "$both" --duration 8
 plan retention 720 "$bench" --targets millrace+$checks,kafka+$checks "$settled" --rate 25k \
   --partitions 3 --batch-size 64k --topic-config retention.bytes=268435456 --duration 300
-plan maximum 850 RUNS=5 DURATION=20 WARMUP=2 PREHEAT=120 KAFKA_HEAP=6g ceiling.sh OUT maximum
-plan production-day 1700 "$bench" production-day --targets millrace-3,kafka-3 "$settled"
+plan maximum 550 RUNS=5 DURATION=10 WARMUP=2 PREHEAT=120 KAFKA_HEAP=6g ceiling.sh OUT maximum
+plan production-day 1700 "$bench" production-day --targets millrace-3,kafka-3 "$settled" \
+  --rate 100 --partitions 100
 plan startup 60 RUNS=5 startup.py OUT
 plan growth 70 growth.sh OUT
 cited=("${sections[@]}")
 
-# These run only if they are named. Their runs are short, so they give rough figures.
+# These are for on-device.sh. The warm-up of the second fills the page cache to its limit.
+plan device-capacity 480 "$bench" capacity "$both" --load keyed,full-batches --duration 5 \
+  --write-limit 4GB
+plan device-share 600 "$bench" capacity "$both" --load keyed,full-batches --warmup 5 --duration 10
+
+# These too run only if they are named. Their runs are short, so they give rough figures.
+plan latency-10k 750 "$paced" --rate 10k --linger-ms 0
 plan core-costs 500 RUNS=5 DURATION=6 core-costs.sh OUT
 plan epoll 260 "$bench" --targets millrace+millrace.io.backend=epoll,millrace --rate 10k \
   --linger-ms 0 --vary mode=paced,saturate --warmup 1 --duration 10 --repetitions 5
