@@ -22,6 +22,7 @@ SERVERS = [
 PACED = {
     "latency-1k": "1,000 records/s",
     "latency-10k": "10,000 records/s",
+    "latency-20k": "20,000 records/s,\nlinger.ms=5",
     "retention": "25,000 records/s,\nunder retention",
     "light": "1,000 records/s",
     "latency": "20,000 records/s",

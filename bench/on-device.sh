@@ -29,6 +29,9 @@ limit_dirty_pages() {
 if [ -n "${ON_DEVICE:-}" ]; then
   status=0
   [ "$device" = fast ] || limit_dirty_pages
+  # performance.sh adds to the lists of earlier commands.
+  mkdir -p "$ON_DEVICE/$device" "$out/$device"
+  find "$out/$device" -maxdepth 1 -type f -exec cp -t "$ON_DEVICE/$device" {} +
   "$here/performance.sh" "$ON_DEVICE/$device" "${@:3}" || status=$?
   cp -r "$ON_DEVICE/$device" "$out"
   exit "$status"

@@ -28,12 +28,12 @@ both="--targets millrace,kafka $settled --repetitions 5"
 paced="$bench $both --warmup 2 --duration 10"
 checks=log.retention.check.interval.ms=15000
 
-plan latency-1k 600 "$paced" --rate 1k --linger-ms 0
-plan latency-20k 300 "$paced" --rate 20k
-plan capacity 1310 "$bench" capacity "$both" --duration 8
-plan retention 720 "$bench" --targets millrace+$checks,kafka+$checks "$settled" --rate 25k \
+plan latency-1k 310 "$paced" --rate 1k --linger-ms 0
+plan latency-20k 270 "$paced" --rate 20k
+plan capacity 1180 "$bench" capacity "$both" --duration 8
+plan retention 780 "$bench" --targets millrace+$checks,kafka+$checks "$settled" --rate 25k \
   --partitions 3 --batch-size 64k --topic-config retention.bytes=268435456 --duration 300
-plan maximum 550 RUNS=5 DURATION=10 WARMUP=2 PREHEAT=120 KAFKA_HEAP=6g ceiling.sh OUT maximum
+plan maximum 620 RUNS=5 DURATION=10 WARMUP=2 PREHEAT=120 KAFKA_HEAP=6g ceiling.sh OUT maximum
 plan production-day 1700 "$bench" production-day --targets millrace-3,kafka-3 "$settled" \
   --rate 100 --partitions 100
 plan startup 60 RUNS=5 startup.py OUT
@@ -41,7 +41,7 @@ plan growth 70 growth.sh OUT
 cited=("${sections[@]}")
 
 # These are for on-device.sh. The warm-up of the second fills the page cache to its limit.
-plan device-capacity 480 "$bench" capacity "$both" --load keyed,full-batches --duration 5 \
+plan device-capacity 340 "$bench" capacity "$both" --load keyed,full-batches --duration 5 \
   --write-limit 4GB
 plan device-share 600 "$bench" capacity "$both" --load keyed,full-batches --warmup 5 --duration 10
 
