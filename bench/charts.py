@@ -162,12 +162,15 @@ def draw_ratios(runs: Runs, loads: dict[str, str], path: Path) -> None:
         ratios = [run.figures["records_per_s"] / kafka for run in own]
         axes.barh(position, statistics.median(ratios), height=0.7, color=SERVERS[0][2])
         axes.hlines(position, min(ratios), max(ratios), color="#222222", linewidth=0.8)
-        text, end = f"{statistics.median(ratios):.1f} \N{MULTIPLICATION SIGN}", (max(ratios), position)
-        axes.annotate(text, end, xytext=(5, 0), textcoords="offset points", va="center", weight="bold")
+        text = f"{statistics.median(ratios):.1f} \N{MULTIPLICATION SIGN}"
+        axes.annotate(
+            text, (0, position), xytext=(6, 0), textcoords="offset points", va="center", weight="bold", color="white"
+        )
     axes.axvline(1, color=SERVERS[1][2], linewidth=2.5)
     axes.set_title("Millrace's maximum rate on one core, as a multiple of Kafka's", loc="left", fontsize=11)
     axes.set_yticks(range(len(loads)), [label.replace("\n", " ") for label in loads.values()])
-    axes.set_xticks([1], ["Kafka"])
+    axes.set_xticks([1], ["Kafka's median"])
+    axes.set_xlabel("Bars are medians, and lines span Millrace's runs.", loc="right", fontsize=9)
     axes.set_ylim(len(loads) - 0.5, -0.5)
     axes.margins(x=0.12)
     axes.spines[["top", "right"]].set_visible(False)
