@@ -163,9 +163,9 @@ impl Reader {
     pub fn connect(job: &Job, subscription: usize, parts: &[TopicPart]) -> Result<Self> {
         let security = job.scenario.consumer_security().build()?;
         let mut config = job.scenario.consumer(&job.servers)?;
+        config.allow_auto_create_topics = false;
         if job.scenario.joins_groups() {
             config.set("group.id", &groups::name(job, subscription))?;
-            config.allow_auto_create_topics = false;
         }
         let mut consumer = Consumer::connect_secured(config, &security)?;
         if job.scenario.joins_groups() {

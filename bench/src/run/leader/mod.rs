@@ -15,7 +15,7 @@ use millrace_net::client::{
     error::{ClientError, Result},
     murmur2::murmur2,
 };
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 pub(super) use service::{LeadRequest, LeaderService};
 use service::{Order, Outcome, Step};
 
@@ -119,6 +119,9 @@ impl Leader {
         if target.nodes().is_ok() {
             return Ok(());
         }
+        // A producer that is still running would create its topic again.
+        Request::Stop.send_to_all::<IgnoredAny>(&self.workers[1..]);
+        Request::Finish.send_to_all::<IgnoredAny>(&self.workers[1..]);
         let (load, servers) = (without_credentials(scenario), self.servers(&target.servers));
         let delete = |host: &Arc<Host>| {
             let request =
