@@ -5,8 +5,8 @@
 #
 #   fast     about 0.02 ms and no cap: the latency of a server's NVMe drive. It is a loop device over
 #            /dev/shm, without a volatile write cache.
-#   volume   1 ms, 3,000 requests/s, 125 MB/s: a basic cloud volume. It may have 256 MiB of dirty
-#            pages, so that a short load meets the cap as a long one would. That needs Linux 6.2.
+#   volume   1 ms, 3,000 requests/s, 125 MB/s: a basic cloud volume. Its dirty pages are limited to
+#            256 MiB, so that a short load meets the cap as a long one would. That needs Linux 6.2.
 #
 # The results are copied to OUT/DEVICE. Both devices use the host's CPUs and keep their data in its
 # memory. Needs root, xfsprogs, what performance.sh needs, and for `volume` the test program
@@ -29,7 +29,7 @@ limit_dirty_pages() {
 if [ -n "${ON_DEVICE:-}" ]; then
   status=0
   [ "$device" = fast ] || limit_dirty_pages
-  # performance.sh adds to the lists of earlier commands.
+  # performance.sh appends to commands.txt and sections.tsv, so it needs those of earlier runs.
   mkdir -p "$ON_DEVICE/$device" "$out/$device"
   find "$out/$device" -maxdepth 1 -type f -exec cp -t "$ON_DEVICE/$device" {} +
   "$here/performance.sh" "$ON_DEVICE/$device" "${@:3}" || status=$?

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Measures what docs/performance.md reports for this host's disk, in under two hours. on-device.sh
-# runs the sections on an imitated device.
+# Measures what docs/performance.md reports for this host's disk, except core-costs, in under two
+# hours. on-device.sh runs the sections on an imitated device.
 #
 #   performance.sh OUT [SECTION...]   runs these sections, or those up to `growth`
 #   performance.sh --list             prints each section's planned seconds and its command
