@@ -12,7 +12,7 @@ use crate::{settings::first_broken, templates::Place};
 const PARTS: u64 = 10;
 
 /// The shortest part in which a growing reply latency is seen.
-const PART_MIN_S: u64 = 3;
+pub(crate) const PART_MIN_S: u64 = 3;
 
 /// The same for a group's lag, which is three commits of a consumer with Kafka's defaults.
 pub(crate) const LAG_PART_MIN_S: u64 = 15;
@@ -141,7 +141,7 @@ impl Workload {
         let is_judged = |it: &(usize, Range<u64>)| it.1.end - it.1.start >= self.shortest_part_s();
         if !parts.iter().any(is_judged) {
             notices.push(format!(
-                "a rate must last for {} s to show whether the application keeps up with it",
+                "a rate must last for {} s to show that the application keeps up with it",
                 self.shortest_part_s()
             ));
         }

@@ -29,7 +29,7 @@ mod yaml;
 
 use std::time::Duration;
 
-pub(crate) use application::LAG_PART_MIN_S;
+pub(crate) use application::{LAG_PART_MIN_S, PART_MIN_S};
 pub use choices::{Assignment, Content, Driver, Durability, Mode, Pacer};
 use clap::Args;
 pub(crate) use describe::effective_settings;

@@ -11,7 +11,7 @@ use crate::{
     recording::Sketch,
     result::{RateFigures, SecondFigures, TargetFigures},
     run::measurement::Measurement,
-    scenario::{LAG_PART_MIN_S, Workload},
+    scenario::{LAG_PART_MIN_S, PART_MIN_S, Workload},
 };
 
 /// A delay that grows by less than this share of the time is no backlog.
@@ -89,7 +89,10 @@ impl Observed {
                 let answered = own().flatten().map(|it| it.latencies.count()).sum();
                 let unanswered = own().flatten().map(|it| it.unanswered).sum();
                 let delays = Vec::from_iter(own().map(|it| delay_s(it?)));
-                if are_too_many(unanswered, answered) { Some(true) } else { replies_grow(&delays) }
+                // A short part can show a steep backlog, but cannot rule out a slow one.
+                let is_long = seconds.end - seconds.start >= PART_MIN_S;
+                let growth = replies_grow(&delays).filter(|grows| *grows || is_long);
+                if are_too_many(unanswered, answered) { Some(true) } else { growth }
             }
             None if seconds.end - seconds.start < LAG_PART_MIN_S => None,
             None => {
@@ -249,6 +252,23 @@ mod tests {
             Observed { replies, ..Observed::default() }.keeps_up(&(0..9))
         };
         assert_eq!([10, 11].map(keeps_up), [Some(true), Some(false)]);
+    }
+
+    #[test]
+    fn a_rate_of_two_seconds_can_fail_but_not_pass() {
+        let keeps_up = |delays_ms: &[u64]| {
+            let second = |ms: &u64| {
+                let mut second = SecondOfReplies::default();
+                second.latencies.record_many(Duration::from_millis(*ms), 10);
+                second
+            };
+            let seconds = delays_ms.iter().map(second).collect();
+            let replies = Some(Replies { seconds, ..Replies::default() });
+            Observed { replies, ..Observed::default() }.keeps_up(&(0..delays_ms.len() as u64))
+        };
+        assert_eq!(keeps_up(&[5, 5]), None);
+        assert_eq!(keeps_up(&[5, 900]), Some(false));
+        assert_eq!(keeps_up(&[5, 5, 5]), Some(true));
     }
 
     fn judged(seconds: u32, jitter_s: f64, delay: impl Fn(f64) -> f64) -> Option<bool> {
