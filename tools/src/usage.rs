@@ -17,14 +17,16 @@ pub fn explain(error: &clap::Error) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// The lines in front of "Usage", joined.
+/// The lines in front of "Usage", joined. An unknown flag is a mistake and hardly ever a value, so
+/// the tip on how to pass it as one is left out.
 fn one_line(rendered: &str) -> String {
     let lines = rendered.lines().map(str::trim).filter(|line| !line.is_empty());
     let told: Vec<&str> = lines
         .take_while(|line| !line.starts_with("Usage:") && !line.starts_with("For more"))
+        .filter(|line| !line.starts_with("tip: to pass "))
         .map(|line| line.trim_start_matches("error: "))
         .collect();
-    told.join(" ")
+    told.join(" ").replace(" tip: ", "; ")
 }
 
 #[cfg(test)]
@@ -38,6 +40,22 @@ mod tests {
         assert_eq!(
             one_line(rendered),
             "the following required arguments were not provided: --topic <TOPIC>"
+        );
+    }
+
+    #[test]
+    fn keeps_only_the_tip_that_names_a_similar_flag() {
+        let explained = |flag| {
+            let command = clap::Command::new("create")
+                .arg(clap::Arg::new("partitions").long("partitions"))
+                .arg(clap::Arg::new("topic"));
+            let error = command.try_get_matches_from(["create", flag]).unwrap_err();
+            one_line(&error.render().to_string())
+        };
+        assert_eq!(explained("--listen"), "unexpected argument '--listen' found");
+        assert_eq!(
+            explained("--partition"),
+            "unexpected argument '--partition' found; a similar argument exists: '--partitions'"
         );
     }
 }

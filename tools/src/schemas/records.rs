@@ -114,8 +114,8 @@ impl State {
         {
             let RecordView { topic, partition, offset, .. } = record;
             millrace_engine::notice!(
-                "millrace: the {part} at offset {offset} of {topic}-{partition} is printed as it \
-                 is, like any later one for this reason: {why}"
+                "millrace: the {part} at offset {offset} of {topic}-{partition} is printed \
+                 without decoding: {why}; later ones with this cause get no warning"
             );
         }
         Ok(decoded.ok().map(|json| printable(&json)))

@@ -122,8 +122,11 @@ impl RegistryClient {
                 Err(_) if was_connected => continue,
                 Err(_) if unreachable + 1 < self.servers.len() => unreachable += 1,
                 Err(error) => {
-                    let text =
-                        format!("cannot reach the schema registry at {}: {error}", self.url());
+                    let text = format!(
+                        "cannot reach the schema registry at {}: {error}; a Millrace broker \
+                         serves it only if millrace.registry.listener is set",
+                        self.url()
+                    );
                     return Err(ClientError::new(Kind::Unreachable, text));
                 }
             }
