@@ -49,7 +49,7 @@ mod tests {
             let command = clap::Command::new("create")
                 .arg(clap::Arg::new("partitions").long("partitions"))
                 .arg(clap::Arg::new("topic"));
-            let error = command.try_get_matches_from(["create", flag]).unwrap_err();
+            let error = command.try_get_matches_from(["create", flag]).expect_err("unknown");
             one_line(&error.render().to_string())
         };
         assert_eq!(explained("--listen"), "unexpected argument '--listen' found");
