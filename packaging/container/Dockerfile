@@ -57,7 +57,8 @@ ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/kafka
     MILLRACE_METRICS_LISTENER=127.0.0.1:9404
 WORKDIR /home/millrace
 VOLUME /var/lib/millrace
-EXPOSE 9092 8081
+# Tools such as Testcontainers wait for every exposed port, so listeners that are off by default are left out.
+EXPOSE 9092
 HEALTHCHECK --interval=5s --timeout=5s --start-period=5m CMD ["millrace-healthcheck", "--if-broker"]
 ENTRYPOINT ["millrace-entrypoint"]
 COPY --from=unpacked /unpacked/bin /usr/local/bin
