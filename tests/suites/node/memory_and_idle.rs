@@ -6,9 +6,10 @@ use std::{
     path::Path,
     process::Command,
     thread,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
+use millrace_engine::limits::PERIODIC_CHECK_INTERVAL_MS;
 use millrace_tests::{
     broker::{self, Broker, Options},
     kernel, speed,
@@ -26,20 +27,43 @@ const CONNECTIONS: usize = 1_000;
 /// One percent of a core.
 const IDLE_CPU_PER_MILLE: u64 = 10;
 
-/// By then a log that is not written to has its durable end on disk (after 2 s), has given back the
-/// memory of its tail (after 10 s) and has nothing left to do: the broker is idle.
+/// By then a log that is not written to has freed its tail (after 10 s), and the periodic check has
+/// begun to write the durable-end files.
 const IDLE_AFTER: Duration = Duration::from_secs(16);
+
+/// The periodic check syncs only a few durable-end files in each round, so that appends do not
+/// wait. One shard needs about 150 s for 1,000 logs.
+const CHECKPOINTS_WITHIN: Duration = Duration::from_secs(300);
 
 fn resident_mib(broker: &Broker) -> u64 {
     kernel::resident_bytes(broker.pid()).expect("it runs") / MIB
 }
 
-/// If speed is checked, waits for `settle` and then checks that the broker uses almost no CPU.
-fn assert_idle(broker: &Broker, settle: Duration) {
-    if !speed::is_checked() {
-        return;
+/// When the broker last wrote the durable-end file of any log.
+fn last_checkpoint(broker: &Broker) -> SystemTime {
+    let entries = fs::read_dir(broker.data_dir()).expect("our own files");
+    let files = entries.map(|entry| entry.expect("our own files").path().join("durable-end"));
+    let times = files.filter_map(|file| fs::metadata(file).ok()?.modified().ok());
+    times.max().expect("the logs have durable-end files")
+}
+
+/// Waits until the work that follows the last append is done, and fails if it does not end.
+fn await_checkpoints(broker: &Broker) {
+    let started = Instant::now();
+    thread::sleep(IDLE_AFTER);
+    loop {
+        let before = last_checkpoint(broker);
+        thread::sleep(Duration::from_millis(2 * PERIODIC_CHECK_INTERVAL_MS));
+        if last_checkpoint(broker) == before {
+            break;
+        }
+        assert!(started.elapsed() < CHECKPOINTS_WITHIN, "the broker still writes checkpoints");
     }
-    thread::sleep(settle);
+    println!("no more checkpoints after {} s", started.elapsed().as_secs());
+}
+
+/// Checks that the broker uses almost no CPU.
+fn assert_idle(broker: &Broker) {
     let before = kernel::cpu_us(broker.pid()).expect("it runs");
     let started = Instant::now();
     thread::sleep(Duration::from_secs(5));
@@ -90,7 +114,9 @@ fn an_empty_broker_is_small_and_asleep() {
     assert!(data <= EMPTY_DATA_MIB, "{data} MiB");
     // The code of an unoptimized build takes 25 MiB. `.ci/long` checks the release build.
     assert!(!speed::is_checked() || resident <= EMPTY_MIB, "{resident} MiB");
-    assert_idle(&broker, Duration::ZERO);
+    if speed::is_checked() {
+        assert_idle(&broker);
+    }
 }
 
 #[test]
@@ -127,7 +153,10 @@ fn a_thousand_partitions_and_connections_cost_little() {
         (written / partitions) >> 10
     );
     assert!(untouched <= LOADED_MIB && resident <= LOADED_MIB, "{untouched}, {resident} MiB");
-    assert_idle(&broker, IDLE_AFTER);
+    if speed::is_checked() {
+        await_checkpoints(&broker);
+        assert_idle(&broker);
+    }
     assert!(unwritten / partitions <= MIB, "{} bytes", unwritten / partitions);
     assert!(written / partitions <= 2 * MIB, "{} bytes", written / partitions);
 }
