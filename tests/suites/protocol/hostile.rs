@@ -337,15 +337,18 @@ fn wide_requests_are_decoded_as_there_is_room() {
     assert!(peak < bound, "{} MiB at its peak", peak >> 20);
 }
 
-/// While topics were made for it, a request kept the descriptions of those that were there: half a
-/// megabyte each here, and ten on a node that is full.
+/// A request that waits for new topics must not hold the descriptions of existing ones, which take
+/// ten megabytes on a full node.
 #[test]
 fn who_waits_for_new_topics_keeps_no_description_of_others() {
-    const PARTITIONS: i32 = 2_000;
-    const WAITING: usize = 200;
+    // The shard encodes a response of this size itself. Larger ones queue for the compute pool, and
+    // take up to 64 MiB there if the host delays its threads.
+    const PARTITIONS: i32 = 1_000;
+    const WAITING: usize = 400;
     const GROWTH_BYTES: u64 = 40 << 20;
     // An answer waits for thousands of flushes, on a disk that other tests use too.
     const WIDE_TIMEOUT: Duration = Duration::from_secs(180);
+    kernel::raise_descriptor_limit().expect("our own limit");
     let broker = Broker::start(Options::default().with_shards(1));
     let connect = || {
         let link = Connection::open(broker.address()).expect("it answers");
