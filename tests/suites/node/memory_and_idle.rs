@@ -27,13 +27,13 @@ const CONNECTIONS: usize = 1_000;
 /// One percent of a core.
 const IDLE_CPU_PER_MILLE: u64 = 10;
 
-/// By then a log that is not written to has freed its tail (after 10 s), and the periodic check has
-/// begun to write the durable-end files.
-const IDLE_AFTER: Duration = Duration::from_secs(16);
+/// A log counts as idle 10 s after its last append. The periodic check then frees its tail and
+/// writes a checkpoint to its durable-end file.
+const CHECKPOINTS_BEGIN_WITHIN: Duration = Duration::from_secs(16);
 
 /// The periodic check syncs only a few durable-end files in each round, so that appends do not
-/// wait. One shard needs about 150 s for 1,000 logs.
-const CHECKPOINTS_WITHIN: Duration = Duration::from_secs(300);
+/// wait. One shard needs about 160 s for 1,000 logs, which is longer than `eventually` waits.
+const CHECKPOINTS_END_WITHIN: Duration = Duration::from_secs(300);
 
 fn resident_mib(broker: &Broker) -> u64 {
     kernel::resident_bytes(broker.pid()).expect("it runs") / MIB
@@ -50,14 +50,14 @@ fn last_checkpoint(broker: &Broker) -> SystemTime {
 /// Waits until the work that follows the last append is done, and fails if it does not end.
 fn await_checkpoints(broker: &Broker) {
     let started = Instant::now();
-    thread::sleep(IDLE_AFTER);
+    thread::sleep(CHECKPOINTS_BEGIN_WITHIN);
     loop {
         let before = last_checkpoint(broker);
         thread::sleep(Duration::from_millis(2 * PERIODIC_CHECK_INTERVAL_MS));
         if last_checkpoint(broker) == before {
             break;
         }
-        assert!(started.elapsed() < CHECKPOINTS_WITHIN, "the broker still writes checkpoints");
+        assert!(started.elapsed() < CHECKPOINTS_END_WITHIN, "the broker still writes checkpoints");
     }
     println!("no more checkpoints after {} s", started.elapsed().as_secs());
 }

@@ -337,8 +337,8 @@ fn wide_requests_are_decoded_as_there_is_room() {
     assert!(peak < bound, "{} MiB at its peak", peak >> 20);
 }
 
-/// A request that waits for new topics must not hold the descriptions of existing ones, which take
-/// ten megabytes on a full node.
+/// A Metadata request that waits for auto-created topics must not hold the descriptions of existing
+/// topics meanwhile. On a full node, they take 10 MB for each request.
 #[test]
 fn who_waits_for_new_topics_keeps_no_description_of_others() {
     // The shard encodes a response of this size itself. Larger ones queue for the compute pool, and
