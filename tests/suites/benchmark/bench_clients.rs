@@ -1,6 +1,9 @@
 //! The native driver batches as the real clients do, and all drivers report throttling.
 
-use std::time::{Duration, Instant};
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
 
 use millrace_bench::result::{RunFigures, TargetFigures};
 use millrace_net::client::{config::ProducerConfig, producer::DirectProducer};
@@ -56,25 +59,44 @@ fn the_real_clients_report_throttle_time() {
     }
 }
 
+/// The duration in seconds and the flags of each load.
+const LOADS: [(u32, &str); 6] = [
+    (12, "--linger-ms=50"),
+    (12, "--linger-ms=500"),
+    (12, "--linger-ms=500 --payload=json --compression-type=lz4"),
+    (12, "--linger-ms=100 --keys=10k"),
+    (12, "--linger-ms=1000 --keys=10k --partitions=4"),
+    // Java sends one request per second here, and one or two more in a run of any length.
+    (48, "--linger-ms=1000 --keys=10k --partitions=200 --batch-size=256k"),
+];
+
+/// Returns the records per batch and the batches per request of each load.
+fn batching(driver: &str) -> [[f64; 2]; LOADS.len()] {
+    let bench = Bench::start();
+    LOADS.map(|(seconds, load)| {
+        let target = measure(&bench, &format!("{driver} --rate=190 --duration={seconds} {load}"));
+        [target.records_per_batch, target.batches_per_request].map(|it| it.expect("known"))
+    })
+}
+
 #[test]
 #[ignore = "long: builds librdkafka, and needs Java, Maven and a quiet host"]
 fn batches_and_requests_are_within_a_tenth_of_the_real_clients() {
-    let (bench, mut misses) = (Bench::start(), Vec::new());
-    for client in ["java", "librdkafka"] {
-        for (seconds, load) in [
-            (12, "--linger-ms=50"),
-            (12, "--linger-ms=500"),
-            (12, "--linger-ms=500 --payload=json --compression-type=lz4"),
-            (12, "--linger-ms=100 --keys=10k"),
-            (12, "--linger-ms=1000 --keys=10k --partitions=4"),
-            // Java sends one request per second here, and one or two more in a run of any length.
-            (48, "--linger-ms=1000 --keys=10k --partitions=200 --batch-size=256k"),
-        ] {
-            let [native, real] = ["batch-as", "driver"].map(|flag| {
-                let flags = format!("--{flag}={client} --rate=190 --duration={seconds} {load}");
-                let target = measure(&bench, &flags);
-                [target.records_per_batch, target.batches_per_request].map(|it| it.expect("known"))
-            });
+    let clients = ["java", "librdkafka"];
+    // The first run of a driver builds it, which must not disturb the measurements.
+    for client in clients {
+        measure(&Bench::start(), &format!("--driver={client} --rate=190 --duration=1"));
+    }
+    // The loads leave the CPU nearly idle, so the drivers run side by side, each with its own broker.
+    let runs = clients.map(|client| {
+        ["batch-as", "driver"]
+            .map(|flag| thread::spawn(move || batching(&format!("--{flag}={client}"))))
+    });
+    let results = runs.map(|pair| pair.map(thread::JoinHandle::join));
+    let mut misses = Vec::new();
+    for (client, pair) in clients.into_iter().zip(results) {
+        let [native, real] = pair.map(|it| it.expect("each run has a result"));
+        for ((native, real), (_, load)) in native.into_iter().zip(real).zip(LOADS) {
             let line = format!("{client} {load}: native {native:.2?}, real {real:.2?}");
             println!("{line}");
             if native.iter().zip(real).any(|(native, real)| (native / real - 1.0).abs() > 0.1) {
