@@ -155,17 +155,18 @@ impl Secured {
         kcat
     }
 
-    fn end_offsets(&self) -> Vec<usize> {
+    /// Returns `None` if the command has skipped a partition, as it may while a leader changes.
+    fn end_offsets(&self) -> Option<[usize; PARTITIONS]> {
         let lines = self.admin("offsets get --topic orders");
         let offsets = lines.lines().filter_map(|line| line.rsplit(':').next()?.parse().ok());
-        offsets.collect()
+        offsets.collect::<Vec<_>>().try_into().ok()
     }
 
     /// Waits until every partition has committed more records.
     fn wait_for_progress(&self) {
-        let before = self.end_offsets();
+        let before = eventually("every partition has an end offset", || self.end_offsets());
         eventually("every partition takes writes", || {
-            let grown = self.end_offsets().into_iter().zip(&before).filter(|it| it.0 > it.1 + 300);
+            let grown = self.end_offsets()?.into_iter().zip(&before).filter(|it| it.0 > it.1 + 300);
             (grown.count() == PARTITIONS).then_some(())
         });
     }
