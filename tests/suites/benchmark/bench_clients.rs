@@ -87,7 +87,7 @@ fn batches_and_requests_are_within_a_tenth_of_the_real_clients() {
     for client in clients {
         measure(&Bench::start(), &format!("--driver={client} --rate=190 --duration=1"));
     }
-    // The loads leave the CPU nearly idle, so the drivers run side by side, each with its own broker.
+    // The loads need little CPU, so the drivers run side by side, each with its own broker.
     let runs = clients.map(|client| {
         ["batch-as", "driver"]
             .map(|flag| thread::spawn(move || batching(&format!("--{flag}={client}"))))
