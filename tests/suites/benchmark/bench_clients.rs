@@ -70,11 +70,12 @@ const LOADS: [(u32, &str); 6] = [
     (48, "--linger-ms=1000 --keys=10k --partitions=200 --batch-size=256k"),
 ];
 
-/// Returns the records per batch and the batches per request of each load.
-fn batching(driver: &str) -> [[f64; 2]; LOADS.len()] {
+/// Runs each load with the driver that `flag` selects. Returns the records per batch and the
+/// batches per request.
+fn batching(flag: &str) -> [[f64; 2]; LOADS.len()] {
     let bench = Bench::start();
     LOADS.map(|(seconds, load)| {
-        let target = measure(&bench, &format!("{driver} --rate=190 --duration={seconds} {load}"));
+        let target = measure(&bench, &format!("{flag} --rate=190 --duration={seconds} {load}"));
         [target.records_per_batch, target.batches_per_request].map(|it| it.expect("known"))
     })
 }
@@ -88,14 +89,14 @@ fn batches_and_requests_are_within_a_tenth_of_the_real_clients() {
         measure(&Bench::start(), &format!("--driver={client} --rate=190 --duration=1"));
     }
     // The loads need little CPU, so the drivers run side by side, each with its own broker.
-    let runs = clients.map(|client| {
-        ["batch-as", "driver"]
-            .map(|flag| thread::spawn(move || batching(&format!("--{flag}={client}"))))
+    let results = thread::scope(|scope| {
+        let start = |flag: String| scope.spawn(move || batching(&flag));
+        let runs =
+            clients.map(|it| [format!("--batch-as={it}"), format!("--driver={it}")].map(start));
+        runs.map(|pair| pair.map(|it| it.join().expect("each run has a result")))
     });
-    let results = runs.map(|pair| pair.map(thread::JoinHandle::join));
     let mut misses = Vec::new();
-    for (client, pair) in clients.into_iter().zip(results) {
-        let [native, real] = pair.map(|it| it.expect("each run has a result"));
+    for (client, [native, real]) in clients.into_iter().zip(results) {
         for ((native, real), (_, load)) in native.into_iter().zip(real).zip(LOADS) {
             let line = format!("{client} {load}: native {native:.2?}, real {real:.2?}");
             println!("{line}");
