@@ -12,6 +12,7 @@ pub mod cluster_admin;
 pub mod cluster_records;
 pub mod command;
 pub mod corpus;
+pub mod delayed;
 pub mod exchange;
 pub mod fleet;
 pub mod imitated;

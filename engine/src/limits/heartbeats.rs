@@ -20,3 +20,6 @@ pub(crate) const CHANGING_HEARTBEATS: HeartbeatBudget =
 /// How long a group counts as changing after a new epoch, in milliseconds. In a deployment, the
 /// next member follows soon.
 pub(crate) const GROUP_CHANGING_MS: u64 = 10_000;
+
+/// The shortest interval, in round trips, of a client that takes it as its timeout.
+pub(crate) const HEARTBEAT_ROUND_TRIPS: i32 = 4;

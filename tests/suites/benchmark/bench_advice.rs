@@ -1,20 +1,13 @@
 //! The advice of `millrace bench tune` starts from the user's settings, and holds for the real
 //! client or promises nothing.
 
-use std::{
-    fs,
-    io::{self, Read, Write},
-    net::{Shutdown, SocketAddr, TcpListener, TcpStream},
-    process::Output,
-    sync::mpsc,
-    thread,
-    time::{Duration, Instant},
-};
+use std::{fs, process::Output, time::Duration};
 
 use millrace_bench::result::{Fit, Phase, Recommendation, RunFigures, TargetFigures};
 use millrace_tests::{
     broker::{Broker, Options, binary, fresh_folder, millrace},
     command::{finish, run},
+    delayed::delayed,
     kafka::{self, Kafka},
 };
 
@@ -158,51 +151,6 @@ fn the_default_target_keeps_its_released_name_in_files_and_replays() {
         let result = RunFigures::read(&out).expect("a result");
         assert_eq!(result.targets[0].topic["replication.factor"], "3");
     }
-}
-
-/// The delay of a response, given the time since the proxy started.
-type Delay = fn(Duration) -> Duration;
-
-/// A broker that clients reach through a proxy which delays its responses.
-fn delayed(delay: Delay) -> Broker {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let advertised_port = listener.local_addr().ok().map(|it| it.port());
-    let broker = Broker::start(Options { advertised_port, ..Options::default().with_shards(1) });
-    let (upstream, started) = (broker.address(), Instant::now());
-    thread::spawn(move || {
-        for client in listener.incoming().map_while(Result::ok) {
-            thread::spawn(move || relay(&client, upstream, started, delay));
-        }
-    });
-    broker
-}
-
-fn relay(
-    client: &TcpStream,
-    upstream: SocketAddr,
-    started: Instant,
-    delay: Delay,
-) -> io::Result<()> {
-    let server = &TcpStream::connect(upstream)?;
-    [client, server].iter().try_for_each(|it| it.set_nodelay(true))?;
-    let (queue, responses) = mpsc::sync_channel(4_096);
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            (io::copy(&mut { client }, &mut { server }), server.shutdown(Shutdown::Both))
-        });
-        scope.spawn(move || {
-            let mut bytes = vec![0; 64 << 10];
-            while let Ok(count @ 1..) = { server }.read(&mut bytes) {
-                let due = Instant::now() + delay(started.elapsed());
-                let _client_is_gone = queue.send((due, bytes[..count].to_vec()));
-            }
-        });
-        for (due, bytes) in responses {
-            thread::sleep(due.saturating_duration_since(Instant::now()));
-            let _client_is_gone = { client }.write_all(&bytes);
-        }
-        client.shutdown(Shutdown::Both)
-    })
 }
 
 /// Explores `load` for the real `client`. If that promises the limit, the client has to keep it for

@@ -48,6 +48,26 @@ pub struct HeartbeatRequest {
     pub assignor: Option<String>,
     /// The partitions that it has in its hands.
     pub owned: Option<Assignment>,
+    /// Set if the client may take its interval as the timeout of its next heartbeat.
+    pub impatient: Option<ImpatientClient>,
+}
+
+impl HeartbeatRequest {
+    /// Whether it only says that its member is alive.
+    pub(crate) fn is_plain(&self) -> bool {
+        let reports = self.topics.is_some() || self.expression.is_some() || self.owned.is_some();
+        self.epoch > epoch::JOIN && !reports
+    }
+}
+
+/// A client like librdkafka. If a response takes longer than the interval, it reconnects and goes
+/// on as if it had missed nothing.
+#[derive(Clone, Copy, Debug)]
+pub struct ImpatientClient {
+    /// An upper bound of its round trip.
+    pub round_trip_ms: i32,
+    /// Whether this is the first heartbeat on its connection.
+    pub has_new_connection: bool,
 }
 
 /// The response to a [`HeartbeatRequest`].

@@ -42,7 +42,9 @@ impl Group {
         let is_whole = request.rebalance_timeout_ms.is_some()
             && (request.topics.is_some() || request.expression.is_some())
             && request.owned.is_some();
-        let (asks, owned) = (request.epoch == epoch::JOIN || is_whole, request.owned.take());
+        let asks = request.epoch == epoch::JOIN || is_whole || may_have_missed_response(&request);
+        let owned = request.owned.take();
+        let round_trip_ms = request.impatient.map(|client| client.round_trip_ms);
         let first = || Arc::new(Profile { rebalance_timeout_ms: -1, ..Profile::default() });
         let profile = profile_of(request, before.clone().unwrap_or_else(first));
         self.members.check_profile(id, before.as_ref(), &profile, context)?;
@@ -58,7 +60,8 @@ impl Group {
         let Progress { epoch, assigned, .. } = self.members.member(id).progress();
         let (epoch, assignment) = (*epoch, (asks || has_others).then(|| assigned.clone()));
         let configured = ("consumer.heartbeat.interval.ms", times.heartbeat_interval_ms);
-        let heartbeat_interval_ms = self.members.next_interval_ms(id, configured, context);
+        let heartbeat_interval_ms =
+            self.members.next_interval_ms(id, configured, round_trip_ms, context);
         Ok(HeartbeatResponse { member_id, epoch, heartbeat_interval_ms, assignment })
     }
 
@@ -128,7 +131,10 @@ impl Group {
             }
             (Some((old_id, _)), Some(_)) if &**old_id != id => Err(Refusal::FencedInstance),
             (Some((_, member)), _) => {
-                member.progress().check_epoch(request.epoch, request.owned.as_ref())?;
+                // An epoch advances only when its member has nothing left to revoke.
+                let nothing = may_have_missed_response(request).then(Assignment::new);
+                let owned = request.owned.as_ref().or(nothing.as_ref());
+                member.progress().check_epoch(request.epoch, owned)?;
                 Ok(Membership::Existing)
             }
         }
@@ -190,6 +196,11 @@ impl Group {
         self.members.set_progress(&id, progress, context);
         Ok(None)
     }
+}
+
+/// Other clients send all their fields after a failure, which asks for the assignment.
+fn may_have_missed_response(request: &HeartbeatRequest) -> bool {
+    request.impatient.is_some_and(|client| client.has_new_connection)
 }
 
 /// Whether a heartbeat says nothing of its member but what is known: nearly all of them.

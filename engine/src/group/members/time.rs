@@ -6,7 +6,10 @@
 use std::sync::Arc;
 
 use super::{Member, Members, Protocol};
-use crate::{group::context::Context, limits::GROUP_CHANGING_MS};
+use crate::{
+    group::context::Context,
+    limits::{GROUP_CHANGING_MS, HEARTBEAT_ROUND_TRIPS},
+};
 
 impl<P: Protocol> Members<P> {
     /// Changes a member's session or local state, and notes its deadline if that is now earlier.
@@ -18,10 +21,15 @@ impl<P: Protocol> Members<P> {
 
     /// The time until a member's next heartbeat. The group setting `name` is `configured_ms`, which
     /// is only the longest interval unless the operator has set it.
+    ///
+    /// `impatient_round_trip_ms` is given for a client that takes the interval as its timeout. Its
+    /// heartbeat waits behind its own commit, which a slow disk or a paused follower can hold for
+    /// seconds. Such a member therefore gets a short interval only while its group changes.
     pub(in crate::group) fn next_interval_ms(
         &mut self,
         id: &str,
         (name, configured_ms): (&str, i32),
+        impatient_round_trip_ms: Option<i32>,
         context: &Context<'_>,
     ) -> i32 {
         let now_ms = context.now.monotonic_ms;
@@ -30,11 +38,14 @@ impl<P: Protocol> Members<P> {
         }
         let least_ms = context.view.topics().and_then(|it| it.least_interval_ms(&self.group, name));
         let member = self.by_id.get_mut(id).expect("was checked to be a member");
-        let Some(least_ms) = least_ms else {
+        let is_changing = now_ms < self.changing.1 || !member.progress().has_reached(self.epoch);
+        let is_paced = is_changing || impatient_round_trip_ms.is_none();
+        let Some(least_ms) = least_ms.filter(|_| is_paced) else {
             member.seat = Default::default();
             return configured_ms;
         };
-        let is_changing = now_ms < self.changing.1 || !member.progress().has_reached(self.epoch);
+        let timeout_ms = impatient_round_trip_ms.unwrap_or(0).saturating_mul(HEARTBEAT_ROUND_TRIPS);
+        let least_ms = least_ms.max(timeout_ms);
         context.pace.interval_ms(&mut member.seat, is_changing, least_ms..=configured_ms)
     }
 

@@ -141,7 +141,7 @@ impl Group {
         let has_missed_response = sent != self.members.member(id).progress().epoch;
         let has_changed = self.members.reconcile(id, &report, context);
         self.members.update(id, |member| member.heard_of(context.now.monotonic_ms, timeout_ms));
-        let heartbeat_interval_ms = self.members.next_interval_ms(id, configured, context);
+        let heartbeat_interval_ms = self.members.next_interval_ms(id, configured, None, context);
         let progress = self.members.member(id).progress();
         let is_told = asks || has_changed || has_missed_response;
         let (epoch, assignment) = (progress.epoch, is_told.then(|| progress.assigned.clone()));

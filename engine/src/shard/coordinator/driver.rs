@@ -320,11 +320,11 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
         let (batches, replies, mut then) = {
             let mut phase = self.phase.borrow_mut();
             let Phase::Serving(serving) = &mut *phase else { return };
-            let Decision { batches, answers, withdrawn, then } = decide(serving);
+            let Decision { batches, answers, is_immediate, withdrawn, then } = decide(serving);
             let is_whole = !batches.is_short;
             let replies = is_whole.then(|| {
                 let mut replies = serving.withdraw(withdrawn);
-                replies.extend(serving.hold(batches.all.len(), answers));
+                replies.extend(serving.hold(batches.all.len(), answers, is_immediate));
                 replies
             });
             (batches, replies, then)

@@ -88,6 +88,8 @@ pub(super) struct Decision<E: Env, L: Logic<E>> {
     pub(super) batches: Batches,
     /// To be released once these batches and all earlier ones are committed.
     pub(super) answers: Vec<(Ticket, Outcome<E, L>)>,
+    /// Whether the answers are right whatever becomes of earlier batches, and so need not wait.
+    pub(super) is_immediate: bool,
     /// To replace earlier answers that are still held.
     pub(super) withdrawn: Vec<(Ticket, L::Refusal)>,
     /// To be run once these batches are committed, or at once if there are none.

@@ -2,7 +2,8 @@
 //!
 //! Knows neither log nor clock. Invariant: an answer leaves once everything is acknowledged that
 //! the coordinator had decided by then, its own records and all before them, so that nobody acts on
-//! what a power cut takes back. One that only has its client join leaves at once.
+//! what a power cut takes back. One that only has its client join, or that tells it nothing new,
+//! leaves at once.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -58,13 +59,14 @@ impl<E: Env, L: Logic<E>> Serving<E, L> {
         &mut self,
         batches: usize,
         answers: Vec<(Ticket, Outcome<E, L>)>,
+        are_immediate: bool,
     ) -> Vec<Reply<E, L>> {
         self.held.extend((0..batches).map(|_| Vec::new()));
         let mut at_once = Vec::new();
         for (ticket, outcome) in answers {
             // Who was dismissed has an answer already.
             let Some(requester) = self.askers.remove(&ticket) else { continue };
-            let is_immediate = outcome.as_ref().is_err_and(L::is_immediate);
+            let is_immediate = are_immediate || outcome.as_ref().is_err_and(L::is_immediate);
             match self.held.back_mut() {
                 Some(last) if !is_immediate => {
                     last.push(ticket);

@@ -135,6 +135,10 @@ impl<E: Env> Logic<E> for Groups {
             Call::CommitOffsets(_) | Call::CommitInTransaction(..) => (false, true),
             _ => (false, false),
         };
+        let known_epoch = match &call {
+            Call::Beat(heartbeat) if heartbeat.is_plain() => Some(heartbeat.epoch),
+            _ => None,
+        };
         let mut actions = match producer.is_none_or(admits) {
             true => loaded.coordinator.call(now, ticket, fresh_id.to_be_bytes(), call),
             // Its transaction has ended since it was verified. The retry is verified again.
@@ -146,7 +150,8 @@ impl<E: Env> Logic<E> for Groups {
         if reads_positions || (is_of_member && refusals.any(Refusal::stops_member)) {
             confirm_leadership(driver, &mut actions);
         }
-        decision(driver, now, actions, producer)
+        let is_immediate = known_epoch.is_some_and(|epoch| changes_nothing(&actions, epoch));
+        Decision { is_immediate, ..decision(driver, now, actions, producer) }
     }
 
     fn wake_at_ms(loaded: &Loaded) -> Option<u64> {
@@ -173,6 +178,14 @@ pub(super) fn forget_recreated<E: Env>(
     now: Now,
 ) -> Decision<E, Groups> {
     decision(driver, now, loaded.coordinator.forget_recreated(), None)
+}
+
+/// Whether the only result of a heartbeat is that its member stays at `epoch`, as it is.
+fn changes_nothing(actions: &Actions, epoch: i32) -> bool {
+    let [(_, Ok(GroupResponse::Beaten(response)))] = actions.answers.as_slice() else {
+        return false;
+    };
+    actions.records.is_empty() && response.epoch == epoch && response.assignment.is_none()
 }
 
 /// Makes the responses wait for a record, so that a replaced coordinator does not send them. That
@@ -215,7 +228,7 @@ fn decision<E: Env>(
         let driver = driver.clone();
         Box::new(move || drop(driver.logic().image_written.replace(image)))
     });
-    Decision { batches, answers, withdrawn, then }
+    Decision { batches, answers, is_immediate: false, withdrawn, then }
 }
 
 /// Does what takes long on another thread, and gives the result to the coordinator.

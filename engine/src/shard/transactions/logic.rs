@@ -145,7 +145,7 @@ fn decision<E: Env>(
         })
     });
     let batches = Batches::of(&records, now.wall_ms, longest_bytes, None);
-    Decision { batches, answers, withdrawn: Vec::new(), then }
+    Decision { batches, answers, is_immediate: false, withdrawn: Vec::new(), then }
 }
 
 /// Whether a producer takes this response as the last word on its transaction.

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use millrace_engine::{
     cluster::SharedStatus,
-    io::buf::Chain,
+    io::{Clock, buf::Chain},
     meta::{Feature, Image, PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX},
 };
 
@@ -113,6 +113,8 @@ pub(in crate::handler) async fn api_versions(call: Call<'_>) -> Option<Chain> {
         call.peer
             .telemetry
             .set_software(&request.client_software_name, &request.client_software_version);
+        let now_ns = call.broker.shard.env().monotonic_ns();
+        call.peer.heartbeat_timing.note_api_versions(&request.client_software_name, now_ns);
     }
     let mut served = ApiVersionsResponse::served();
     add_features(&mut served, &image, &finalized);

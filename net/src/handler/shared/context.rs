@@ -20,6 +20,7 @@ use millrace_engine::{
 use super::{
     decode_budget::DecodedRequests,
     disk_queues::DiskQueues,
+    heartbeat_timing::HeartbeatTiming,
     local_topics::LocalTopics,
     login_turns::LoginTurns,
     nodes::Nodes,
@@ -126,6 +127,7 @@ pub struct Peer {
     /// Its user and the state of its SASL session; clones share it.
     pub(crate) login: Rc<Login>,
     pub(in crate::handler) telemetry: Rc<ConnectionTelemetry>,
+    pub(in crate::handler) heartbeat_timing: Rc<HeartbeatTiming>,
     /// Where it is.
     pub address: IpAddr,
     /// Whether the client is throttled for exceeding a quota.
@@ -157,6 +159,7 @@ impl Peer {
             authenticated: true,
             login: Rc::default(),
             telemetry: Rc::default(),
+            heartbeat_timing: Rc::default(),
             address,
             throttle: Throttle::default(),
             is_crowding: Cell::new(false),

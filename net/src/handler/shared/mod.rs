@@ -10,6 +10,7 @@ pub(super) mod duplicates;
 pub mod errors;
 pub(super) mod fan_out;
 pub(super) mod handovers;
+mod heartbeat_timing;
 pub(super) mod internal_topics;
 pub(super) mod leader_hints;
 pub(super) mod local_topics;

@@ -5,8 +5,8 @@
 use std::{cell::Cell, net::IpAddr, rc::Rc};
 
 use super::{
-    context::Peer, quota_charge::Throttle, response_budgets::ReadSpeed,
-    retried_batches::RetriedBatches, telemetry::ConnectionTelemetry,
+    context::Peer, heartbeat_timing::HeartbeatTiming, quota_charge::Throttle,
+    response_budgets::ReadSpeed, retried_batches::RetriedBatches, telemetry::ConnectionTelemetry,
     unrouted_batches::UnroutedBatches,
 };
 use crate::security::Login;
@@ -18,6 +18,7 @@ pub(crate) struct MovedPeer {
     authenticated: bool,
     login: Login,
     telemetry: ConnectionTelemetry,
+    heartbeat_timing: HeartbeatTiming,
     throttle: Throttle,
     read_speed: ReadSpeed,
     has_deleted_topics: bool,
@@ -36,6 +37,7 @@ impl MovedPeer {
             authenticated: peer.authenticated,
             login: peer.login.copy_if_complete()?,
             telemetry: (*peer.telemetry).clone(),
+            heartbeat_timing: (*peer.heartbeat_timing).clone(),
             throttle: peer.throttle.clone(),
             read_speed: peer.read_speed.get(),
             has_deleted_topics: peer.has_deleted_topics.get(),
@@ -49,6 +51,7 @@ impl MovedPeer {
             authenticated: self.authenticated,
             login: Rc::new(self.login),
             telemetry: Rc::new(self.telemetry),
+            heartbeat_timing: Rc::new(self.heartbeat_timing),
             throttle: self.throttle,
             read_speed: Cell::new(self.read_speed),
             has_deleted_topics: Rc::new(Cell::new(self.has_deleted_topics)),

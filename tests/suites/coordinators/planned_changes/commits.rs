@@ -41,7 +41,7 @@ pub(super) fn expect_committed(link: &mut Pipeline) {
 }
 
 /// Node 1 is both coordinators, and only the group coordinator's log has followers.
-fn start() -> (Cluster, SocketAddr) {
+pub(super) fn start() -> (Cluster, SocketAddr) {
     // `pile_up` watches the segments, which a journal would delay for longer than a commit waits.
     let settings = [("transaction.state.log.num.partitions", "1"), ("millrace.journal.bytes", "0")];
     let mut cluster = Cluster::start_steady(&settings);
@@ -54,7 +54,7 @@ fn start() -> (Cluster, SocketAddr) {
 }
 
 /// Each commit reaches the leader's log, although no earlier one can complete.
-fn pile_up(cluster: &mut Cluster, mut send: impl FnMut(i64)) {
+pub(super) fn pile_up(cluster: &mut Cluster, mut send: impl FnMut(i64)) {
     let _suspended = Suspended::new(cluster.node(3).pid()).expect("it runs");
     let leader = cluster.node(1);
     let length = || leader.stored("__consumer_offsets-0").map(|it| it.len());

@@ -23,7 +23,7 @@ use super::{Pipeline, TOPIC, await_coordinator};
 const PROTOCOLS: [&str; 3] = ["consumer", "share", "streams"];
 const GROUP_RESOURCE: i8 = 32;
 
-fn start(settings: &[(String, &str)]) -> Broker {
+pub(super) fn start(settings: &[(String, &str)]) -> Broker {
     let options = Options::default().with_shards(1).with("offsets.topic.num.partitions", "1");
     let broker = Broker::start(settings.iter().fold(options, |all, it| all.with(&it.0, it.1)));
     Connection::open(broker.address())
@@ -33,7 +33,7 @@ fn start(settings: &[(String, &str)]) -> Broker {
     broker
 }
 
-fn joining(group: &str) -> ConsumerGroupHeartbeatRequest {
+pub(super) fn joining(group: &str) -> ConsumerGroupHeartbeatRequest {
     filled!(ConsumerGroupHeartbeatRequest {
         group_id: group.into(),
         member_id: "m".into(),

@@ -3,6 +3,7 @@
 mod commits;
 mod fetches;
 mod heartbeats;
+mod impatient_clients;
 mod loads;
 mod own_clients;
 

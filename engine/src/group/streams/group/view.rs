@@ -38,7 +38,7 @@ impl Group {
     ) -> HeartbeatResponse {
         let name = "streams.heartbeat.interval.ms";
         let configured = (name, context.setting(self.members.group(), name));
-        let paced_ms = self.members.next_interval_ms(&request.member_id, configured, context);
+        let paced_ms = self.members.next_interval_ms(&request.member_id, configured, None, context);
         // Kafka Streams stops if a source topic is missing for two intervals.
         let lacks_source = |it: &NotReady| it.status.code == StatusCode::MissingSourceTopics;
         let heartbeat_interval_ms =

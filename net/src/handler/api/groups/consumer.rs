@@ -9,6 +9,7 @@ use millrace_engine::{
             consumer::{DescribedConsumer, HeartbeatRequest, HeartbeatResponse, epoch},
         },
     },
+    io::Clock,
     meta::{Feature, Image},
 };
 
@@ -68,6 +69,10 @@ pub(in crate::handler) fn beating(
         expression: text(request.subscribed_topic_regex.as_ref()),
         assignor: text(request.server_assignor.as_ref()),
         owned,
+        impatient: call
+            .peer
+            .heartbeat_timing
+            .note_heartbeat(call.broker.shard.env().monotonic_ns()),
     })
 }
 
