@@ -32,6 +32,7 @@ pub struct Error {
     message: String,
     os_code: Option<i32>,
     is_final: bool,
+    is_at_limit: bool,
 }
 
 /// The engine's result.
@@ -40,7 +41,17 @@ pub type Result<T> = std::result::Result<T, Error>;
 impl Error {
     /// An error of `kind` with one line of text.
     pub fn new(kind: Kind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), os_code: None, is_final: false }
+        Self { kind, message: message.into(), os_code: None, is_final: false, is_at_limit: false }
+    }
+
+    /// A [`Kind::Full`] whose cause is a limit of the broker, and not a disk.
+    pub(crate) fn at_limit(message: impl Into<String>) -> Self {
+        Self { is_at_limit: true, ..Self::new(Kind::Full, message) }
+    }
+
+    /// Whether it comes from [`Error::at_limit`].
+    pub(crate) fn is_at_limit(&self) -> bool {
+        self.is_at_limit
     }
 
     /// An I/O failure of `what` (a path or an action): `Full` for ENOSPC and EDQUOT, but not of a

@@ -68,6 +68,11 @@ impl Commands {
         state.set_supported_level(
             levels::supported(&self.node).map(|it| (it.level, NodeId(it.node))),
         );
+        let is_full =
+            |address: &str| self.node.peers().contact(address).is_some_and(|it| it.report.is_full);
+        let full = state.image().brokers().filter(|it| is_full(&it.peer_address));
+        let full = full.map(|it| it.node).collect();
+        state.set_full_brokers(full);
         let (mut planner, mut first) = (Planner::new(state), first.into_iter());
         let mut planned = Vec::new();
         let waiting = |planner: &Planner| (!planner.is_full()).then(|| self.node.next_command())?;

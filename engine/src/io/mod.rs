@@ -161,6 +161,21 @@ impl Space {
         let (least, most) = crate::limits::HEADROOM_BYTES;
         (self.total_bytes / crate::limits::HEADROOM_SHARE).clamp(least, most)
     }
+
+    /// What a copy of `copy_bytes` from another broker or disk leaves free, so that the other
+    /// partitions stay writable.
+    #[must_use]
+    pub fn copy_reserve_bytes(self, copy_bytes: u64) -> u64 {
+        let of_disk = self.total_bytes / crate::limits::COPY_RESERVE_SHARE;
+        let of_copy = copy_bytes.saturating_mul(crate::limits::COPY_RESERVE_TIMES);
+        2 * self.headroom_bytes() + of_disk.min(of_copy)
+    }
+
+    /// Whether a copy that has `copy_bytes` on this file system may go on.
+    #[must_use]
+    pub fn admits_copy(self, copy_bytes: u64) -> bool {
+        self.usable_bytes >= self.copy_reserve_bytes(copy_bytes)
+    }
 }
 
 /// Ends the name of the temporary file of [`Disk::write_file`], behind the name of the one it

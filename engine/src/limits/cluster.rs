@@ -178,6 +178,12 @@ pub(crate) const HEADROOM_SHARE: u64 = 16;
 /// The least and the most that they leave free.
 pub(crate) const HEADROOM_BYTES: (u64, u64) = (4 << 20, 128 << 20);
 
+/// A copy of a partition leaves one more part in this many of a file system free.
+pub(crate) const COPY_RESERVE_SHARE: u64 = 20;
+
+/// A small copy instead leaves this many times its own size, so that it fits on a fuller disk.
+pub(crate) const COPY_RESERVE_TIMES: u64 = 100;
+
 /// The largest size of a reserve file.
 pub(crate) const RESERVE_FILE_BYTES_MAX: u64 = 16 << 20;
 

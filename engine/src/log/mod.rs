@@ -68,7 +68,7 @@ pub use recovery::{
     },
 };
 pub use settings::Settings;
-pub(crate) use state::volume::Interruption;
+pub(crate) use state::volume::{Interruption, free_space::Fullness};
 pub use state::{
     offsets::LogOffsets,
     volume::{Volume, journal::JournalOptions},

@@ -1,6 +1,9 @@
 //! Why a shard could not do what it was asked; `net` maps each to Kafka's error code.
 
-use crate::{error::Kind, log::AppendError};
+use crate::{
+    error::{Error, Kind},
+    log::AppendError,
+};
 
 /// A refusal of a shard. The position of each is its code between cores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +24,7 @@ pub enum Failure {
     /// A batch is not transactional while its producer has an open transaction, or is transactional
     /// and has no transactional ID.
     Transactional,
-    /// Disk or memory is full; the same call may succeed later.
+    /// The disk, or the memory for a coordinator's batches, is full; the call may succeed later.
     Full,
     /// The disk failed: final for this partition in this process.
     Storage,
@@ -110,8 +113,13 @@ impl Failure {
             AppendError::InvalidProducerEpoch { .. } => Self::InvalidProducerEpoch,
             AppendError::TransactionalRefused => Self::Transactional,
             AppendError::TooManyTransactions => Self::TransactionLimit,
-            AppendError::Failed(error) => error.kind().into(),
+            AppendError::Failed(error) => Self::of_log(error),
         })
+    }
+
+    /// What the failure of a log means to a producer, who is told of a full disk only if it is one.
+    pub(in crate::shard) fn of_log(error: &Error) -> Self {
+        if error.is_at_limit() { Self::Busy } else { error.kind().into() }
     }
 }
 

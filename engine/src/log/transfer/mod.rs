@@ -47,6 +47,8 @@ const BESIDE: [&str; 3] = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, SEAL_SUFFIX];
 /// A copy of a log that is being made.
 pub struct Transfer<E: Env> {
     log: Rc<Shared<E>>,
+    /// That of the copy, with its disk.
+    volume: Volume<E>,
     disk: StickyDisk<E::Disk>,
     dir: PathBuf,
     segments: RefCell<BTreeMap<Offset, Copied>>,
@@ -87,6 +89,7 @@ impl<E: Env> Transfer<E> {
         let throttler = Throttler::new(log.volume.rate_limit(Traffic::Moves), f64::MAX);
         let transfer = Self {
             log,
+            volume: volume.clone(),
             disk: volume.disk().clone(),
             dir,
             segments: RefCell::default(),

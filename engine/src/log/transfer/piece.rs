@@ -14,7 +14,8 @@ use crate::{
         scheduler::IoClass,
     },
     limits::{
-        CLEAN_MEMORY_PAUSE_MS, DIRECT_ALIGNMENT_BYTES, RATE_CHECK_INTERVAL, READ_CHUNK_BYTES,
+        CLEAN_MEMORY_PAUSE_MS, DIRECT_ALIGNMENT_BYTES, PREALLOCATE_STEP_MAX_BYTES,
+        RATE_CHECK_INTERVAL, READ_CHUNK_BYTES,
     },
     log::{format::in_memory, state::PathGuard},
 };
@@ -60,7 +61,14 @@ impl<E: Env> Transfer<E> {
         };
         let target = self.disk.open(&to, OpenMode::Write).await.map_err(failed(&to))?;
         let mut at = has - has % ALIGNMENT;
+        let mut admitted_until = at;
         while at < length {
+            // Records and other copies take space meanwhile.
+            if at >= admitted_until && self.priority.get() != Priority::Exclusive {
+                let step = PREALLOCATE_STEP_MAX_BYTES.min(length - at);
+                self.volume.admit_copy(&self.dir, self.size_bytes() + step, step).await?;
+                admitted_until = at + step;
+            }
             let [source, target] = [&source, &target].map(|file| match self.priority.get() {
                 Priority::Low => file.scheduled(IoClass::Background),
                 Priority::High => file.scheduled(IoClass::CatchUp),

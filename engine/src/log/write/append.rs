@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     batch::{EndMarker, Header, TimestampType},
-    error::{Error, Kind},
+    error::Error,
     io::{Env, buf::Chain},
     limits::{
         OVERDRAFT_BATCH_SHARE, OVERDRAFT_TAIL_SHARE, QUIET_LOG_UNWRITTEN_BYTES, TAIL_BUDGET_SHARE,
@@ -167,7 +167,7 @@ fn try_append<E: Env>(
         && state.producers.is_from_new_client(header)
     {
         let text = "the limit on producer state allows no further producer";
-        return Err(AppendError::Failed(Error::new(Kind::Full, text)));
+        return Err(AppendError::Failed(Error::at_limit(text)));
     }
     header.base_offset = state.offsets.log_end();
     reserve(shared, state, header, Source::Client, now_ms)?;

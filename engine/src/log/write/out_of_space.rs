@@ -11,7 +11,7 @@ use std::{io, rc::Rc, time::Duration};
 use super::{preallocate, writer};
 use crate::{
     error::{Error, Kind},
-    io::Env,
+    io::{Env, Space},
     limits::SHORTAGE_PAUSE_MS,
     log::state::{Shared, volume::clock_guard::monotonic_ms},
     types::Offset,
@@ -23,9 +23,9 @@ const PAUSE: Duration = Duration::from_millis(SHORTAGE_PAUSE_MS);
 /// retrying.
 pub(crate) fn begin<E: Env>(shared: &Rc<Shared<E>>, error: &io::Error) {
     let text = format!(
-        "{}: {error}; writes are refused until this is resolved; free disk space (records leave \
-         up to 128 MiB free), or raise the open file limit if that is the cause",
-        shared.dir.display()
+        "{}: {error}; writes are refused until this is resolved; {}",
+        shared.dir.display(),
+        remedy(error, shared.volume.scarce_space())
     );
     let (offsets, start) = {
         let mut state = shared.state.borrow_mut();
@@ -35,7 +35,10 @@ pub(crate) fn begin<E: Env>(shared: &Rc<Shared<E>>, error: &io::Error) {
         if !shared.volume.is_out_of_space() && !state.status.has_ended() {
             crate::notice!(error: "millrace: {text}");
         }
-        let error = Error::new(Kind::Full, text);
+        let error = match Error::is_full(error) {
+            true => Error::new(Kind::Full, text),
+            false => Error::at_limit(text),
+        };
         state.tasks.preallocator.reset_step();
         (state.offsets, state.tasks.out_of_space.begin(error, shared.volume.out_of_space_logs()))
     };
@@ -45,6 +48,20 @@ pub(crate) fn begin<E: Env>(shared: &Rc<Shared<E>>, error: &io::Error) {
     }
     shared.changed.notify();
     shared.notify_listener(&offsets);
+}
+
+/// What ends the shortage. `scarce` is the disk's free space, if that is known to be low.
+fn remedy(error: &io::Error, scarce: Option<Space>) -> String {
+    match (error.raw_os_error(), scarce) {
+        (Some(libc::EMFILE), _) => "raise the broker's open file limit".to_owned(),
+        (Some(libc::ENFILE), _) => "raise the host's fs.file-max".to_owned(),
+        (Some(libc::EDQUOT), _) => "raise the disk quota, or delete records".to_owned(),
+        (_, Some(space)) => format!(
+            "free disk space (records leave the last {} MiB of this disk to the metadata)",
+            space.headroom_bytes() >> 20
+        ),
+        (_, None) => "free disk space or inodes".to_owned(),
+    }
 }
 
 /// Preallocation ahead of the writer ran out of space. No write waits for it yet, so appends

@@ -12,7 +12,7 @@ use std::{io, ops::Range, rc::Rc};
 use super::{checkpoint, displaced, next_file, out_of_space, pieces, recycle, seal};
 use crate::{
     error::Error,
-    io::{Disk, DiskFile, Env, OpenMode, health::SpaceClaim, scheduler::IoClass},
+    io::{Disk, DiskFile, Env, OpenMode, Space, health::SpaceClaim, scheduler::IoClass},
     limits::{DIRECT_ALIGNMENT_BYTES, JOURNAL_RECORD_BYTES},
     log::{
         format::names::{LOG_SUFFIX, file_name},
@@ -255,6 +255,8 @@ async fn claim_space<E: Env>(shared: &Shared<E>, bytes: u64) -> io::Result<Optio
     }
     let (claim, claimed_bytes) = shared.volume.health().claim(bytes);
     let space = shared.volume.disk_for_commits().space(&shared.dir).await?;
+    let left_bytes = space.usable_bytes.saturating_sub(claimed_bytes);
+    shared.volume.note_space(Space { usable_bytes: left_bytes, ..space });
     let is_expiring = shared.state.borrow().tasks.retention.is_overdue();
     let headroom_bytes = space.headroom_bytes() / if is_expiring { 4 } else { 1 };
     if space.usable_bytes < claimed_bytes + headroom_bytes {

@@ -40,6 +40,8 @@ pub struct State {
     supported_level: Option<(u16, NodeId)>,
     /// The shard count of a single node. A cluster has the counts in its registrations.
     own_shards: u16,
+    /// The brokers that a plan avoids, because they have a full disk.
+    full_brokers: Vec<NodeId>,
 }
 
 impl State {
@@ -55,6 +57,7 @@ impl State {
             tolerates_conflicts: false,
             supported_level: None,
             own_shards: 1,
+            full_brokers: Vec::new(),
         }
     }
 
@@ -64,6 +67,14 @@ impl State {
 
     pub(in crate::meta) fn own_shards(&self) -> u16 {
         self.own_shards
+    }
+
+    pub(crate) fn set_full_brokers(&mut self, brokers: Vec<NodeId>) {
+        self.full_brokers = brokers;
+    }
+
+    pub(in crate::meta) fn full_brokers(&self) -> &[NodeId] {
+        &self.full_brokers
     }
 
     pub(crate) fn set_supported_level(&mut self, supported: Option<(u16, NodeId)>) {

@@ -50,7 +50,7 @@ impl State {
     ) -> Result<Vec<PartitionState>, Refusal> {
         let (image, mut loads) = (self.image(), self.idle_shards());
         if !image.is_replicated() || loads.most_shards() == 1 {
-            return go_round_brokers(image, (id, count), count, factor);
+            return go_round_brokers(self, (id, count), count, factor);
         }
         let existing = image.topic_by_id(id).map_or(&[][..], |topic| &topic.partitions);
         loads.add(id, 0, existing);
@@ -58,7 +58,7 @@ impl State {
         let has_choice = !existing.is_empty() && count <= PLACEMENT_FEW_PARTITIONS;
         let others = image.usable_broker_count().saturating_sub(1);
         let later_starts = if has_choice { others } else { others.min(1) };
-        let round = go_round_brokers(image, (id, count), count + later_starts, factor)?;
+        let round = go_round_brokers(self, (id, count), count + later_starts, factor)?;
         let mut best: Option<((i64, i64), Vec<_>)> = None;
         for partitions in round.windows(count.max(1)) {
             let (mut loads, mut partitions) = (loads.clone(), partitions.to_vec());
@@ -114,23 +114,28 @@ impl State {
 
 /// `count` new partitions, of which `topic` gets the first `added`. Leaders go round the unfenced
 /// brokers. The followers shift in each round, so that a dead leader's partitions spread over all
-/// others. As in Kafka, a fenced broker gets a replica only if there are too few others.
+/// others. A broker with a full disk gets a replica only if there are too few others, and after it
+/// a fenced one, as in Kafka.
 fn go_round_brokers(
-    image: &Image,
+    state: &State,
     (topic, added): (TopicId, usize),
     count: usize,
     factor: i16,
 ) -> Result<Vec<PartitionState>, Refusal> {
+    let image = state.image();
     let factor = check_replication_factor(image, factor)?;
     let (unfenced, fenced) = usable_brokers(image);
     assert!(!unfenced.is_empty(), "a new partition has a broker that can lead it");
-    let unfenced = alternate_racks(image, &unfenced);
+    let (full, with_space): (Vec<_>, Vec<_>) =
+        unfenced.into_iter().partition(|node| state.full_brokers().contains(node));
+    let unfenced = alternate_racks(image, if with_space.is_empty() { &full } else { &with_space });
     let place_one = |number: usize| {
         let mut ring = unfenced.clone();
         ring.rotate_left(number % unfenced.len());
         ring[1..].rotate_left(number / unfenced.len() % (unfenced.len() - 1).max(1));
         let mut replicas = Replicas::new();
         spread(image, &mut replicas, &ring, factor);
+        spread(image, &mut replicas, &full, factor);
         spread(image, &mut replicas, &fenced, factor);
         assert_eq!(replicas.len(), factor, "the replication factor was checked");
         assign(image, &replicas, factor)

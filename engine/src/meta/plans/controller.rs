@@ -249,7 +249,8 @@ impl<'a> Decisions<'a> {
     pub(crate) fn grow(&mut self, topic: &Topic, wanted: usize) {
         let is_usable =
             |node: &NodeId| self.can_lead(*node) && !self.node_states().is_decommissioned(*node);
-        let brokers: Vec<_> = self.brokers.keys().copied().filter(is_usable).collect();
+        let with_space = self.brokers.keys().copied().filter(|node| !self.full.contains(node));
+        let brokers: Vec<_> = with_space.filter(is_usable).collect();
         for (id, _) in partitions_of(topic) {
             let Some((state, _)) = self.current(id) else { continue };
             let first = id.partition.0.unsigned_abs() as usize;

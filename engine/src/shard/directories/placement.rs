@@ -15,6 +15,7 @@ use super::{
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env},
+    log::Fullness,
     meta::partition_metadata,
     shard::replication::faults::Faults,
     types::{TopicPartition, uuid_text},
@@ -78,7 +79,7 @@ impl<E: Env> Directories<E> {
                 self.sync_names(*at, name).await?;
                 self.begin(*at, name, partition).await
             }
-            None => self.begin(self.emptiest_directory(partition), name, partition).await,
+            None => self.begin(self.emptiest_directory(partition).await, name, partition).await,
         }
     }
 
@@ -235,16 +236,31 @@ impl<E: Env> Directories<E> {
         Ok(at)
     }
 
-    /// Chooses the log directory for a new partition. It avoids failed disks, then disks on which a
-    /// log of this shard is out of space, then disks on which this partition has failed more often.
-    /// Creating the directory is no test for free space, because it succeeds on a disk that is too
-    /// full for an append.
-    fn emptiest_directory(&self, partition: TopicPartition) -> usize {
+    /// Chooses the log directory for a new partition. It avoids failed disks, then full ones, then
+    /// disks on which this partition has failed more often, then nearly full ones. Creating the
+    /// directory is no test for free space, because it succeeds on a disk that is too full for an
+    /// append.
+    async fn emptiest_directory(&self, partition: TopicPartition) -> usize {
+        let fullness = self.fullness().await;
         let locations = self.context.directories().iter().enumerate();
         let healthy = locations.filter(|(_, directory)| !directory.has_failed());
-        let candidates = healthy.map(|(at, directory)| {
-            (at, (directory.volume.is_out_of_space(), self.unopened.tries_in(at, partition)))
+        let candidates = healthy.map(|(at, _)| {
+            let tries = self.unopened.tries_in(at, partition);
+            (at, (fullness[at] == Fullness::Full, tries, fullness[at]))
         });
         self.context.disk_use().choose(partition, candidates)
+    }
+
+    /// How full each log directory is. A disk is asked only if it could be chosen among several.
+    async fn fullness(&self) -> Vec<Fullness> {
+        let directories = self.context.directories();
+        let mut all = Vec::with_capacity(directories.len());
+        for directory in directories {
+            all.push(match directories.len() == 1 || directory.has_failed() {
+                true => Fullness::Ample,
+                false => directory.volume.fullness(&directory.path).await,
+            });
+        }
+        all
     }
 }

@@ -286,7 +286,7 @@ impl<E: Env> Partition<E> {
     /// Replies when the current log end is committed.
     pub(in crate::shard) fn acknowledge_end(&self, reply: ProduceReply) {
         let last = self.log().offsets().log_end().plus(-1);
-        match self.refusal(-1).or_else(|| Some(self.log().failure()?.kind().into())) {
+        match self.refusal(-1).or_else(|| Some(Failure::of_log(&self.log().failure()?))) {
             Some(failure) => self.answer(reply, Err(failure)),
             None => self.appended(self.stored_at(last, last), -1, reply),
         }
@@ -432,7 +432,7 @@ impl<E: Env> Partition<E> {
         self.mark_changed();
         self.note_growth();
         if let Some((end, error)) = self.log().failure_behind() {
-            self.fail_behind(end, error.kind().into());
+            self.fail_behind(end, Failure::of_log(&error));
         }
         // Watchers come first, so that a fetch that follows an acknowledgement sees the records.
         let (readable, is_failed) = (offsets.high_watermark(), self.log().failure().is_some());

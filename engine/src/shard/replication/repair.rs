@@ -117,9 +117,32 @@ impl<E: Env> Repairs<E> {
         &self.has_set_aside
     }
 
-    /// Whether a follower must wait until more of its old log has been deleted.
+    /// Whether a follower must wait for free space, or until more of its old log has been deleted.
     pub(super) fn pauses_copy(&self, partition: &Partition<E>) -> bool {
-        self.copy_limits.is_reached(partition) && self.is_behind(partition.id)
+        (self.copy_limits.is_reached(partition) && self.is_behind(partition.id))
+            || self.lacks_space(partition)
+    }
+
+    /// Whether a replica that a reassignment adds would take the space of the other partitions.
+    fn lacks_space(&self, partition: &Partition<E>) -> bool {
+        let directory = &self.context.directories()[partition.directory()];
+        let Some(space) = directory.volume.watch_scarce_space(&directory.path) else {
+            return false;
+        };
+        let image = self.image.get();
+        let lacks_space = hosted(&image, partition.id)
+            .is_some_and(|state| state.adding.contains(&image.node_id()))
+            && self.is_behind(partition.id)
+            && !space.admits_copy(partition.log().size_bytes());
+        if lacks_space && directory.volume.note_paused_copy() {
+            crate::notice!(
+                "millrace: {} has only {} MiB free, so reassignments to it are paused; free disk \
+                 space, or run `millrace cluster reassign --cancel`",
+                directory.path.display(),
+                space.usable_bytes >> 20
+            );
+        }
+        lacks_space
     }
 
     /// Whether this node has a replica of `id` that is not in the ISR.

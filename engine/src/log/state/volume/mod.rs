@@ -10,6 +10,7 @@ mod cache_target;
 pub(crate) mod clock_guard;
 mod crowded_logs;
 pub(crate) mod flush_queue;
+pub(crate) mod free_space;
 pub(crate) mod housekeeping;
 pub(crate) mod journal;
 pub(crate) mod log_queue;
@@ -110,6 +111,7 @@ struct Shortages {
     has_begun: Cell<bool>,
     /// Spare segment files may stay until this monotonic time, without another look at the disk.
     spares_fit_until: Cell<Duration>,
+    reading: free_space::Reading,
 }
 
 /// The limits that hold for all logs together.

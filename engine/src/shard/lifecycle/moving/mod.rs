@@ -18,7 +18,7 @@ use std::{
 
 use crate::{
     error::{Error, Kind, Result},
-    io::{Disk, Env},
+    io::Env,
     limits::MOVE_PAUSE_BYTES,
     log::{
         remove_later,
@@ -131,6 +131,7 @@ impl<E: Env> Shard<E> {
         let find = || self.find(id).ok_or_else(|| self.absence(id));
         let found = find()?;
         if found.directory() != to
+            && self.inner.moves.find(id).is_none_or(|it| it.to != to)
             && let Err(error) = self.check_free_space(&found, to).await
         {
             crate::notice!("millrace: cannot move partition {}: {error}", self.name_of(id));
@@ -158,17 +159,8 @@ impl<E: Env> Shard<E> {
     /// space of the other partitions and still fail.
     async fn check_free_space(&self, partition: &Partition<E>, to: usize) -> Result<()> {
         let directory = &self.log_directories()[to];
-        let (path, bytes) = (directory.path.display(), partition.log().size_bytes());
-        let space = directory.disk.space(&directory.path).await;
-        let space = space.map_err(|error| Error::from_io(&path.to_string(), &error))?;
-        if bytes <= space.usable_bytes {
-            return Ok(());
-        }
-        let text = format!(
-            "the partition has {bytes} bytes, but {path} has only {} bytes free",
-            space.usable_bytes
-        );
-        Err(Error::new(Kind::Full, text))
+        let bytes = partition.log().size_bytes();
+        directory.volume.admit_copy(&directory.path, bytes, bytes).await
     }
 
     fn begin_move(&self, partition: &Rc<Partition<E>>, to: usize) {
