@@ -103,6 +103,8 @@ struct Queue<O> {
     /// Whether the batches in flight went to a broker that leads no more. Any batch that overtook
     /// them would be out of order.
     is_moving: bool,
+    /// The broker's refusal of the last attempt.
+    refusal: Option<ClientError>,
     batches: VecDeque<Batch<O>>,
     in_flight: usize,
     records_in_flight: usize,
@@ -196,6 +198,7 @@ impl<O> Accumulator<O> {
             leader: None,
             leader_epoch: -1,
             is_moving: false,
+            refusal: None,
             batches: VecDeque::new(),
             in_flight: 0,
             records_in_flight: 0,
@@ -316,6 +319,12 @@ impl<O> Accumulator<O> {
         let has_moved =
             matches!(&verdict, Verdict::Refused(it) if it.code() == ErrorCode::NotLeaderOrFollower);
         queue.is_moving = (queue.is_moving || has_moved) && queue.in_flight > 0;
+        match &verdict {
+            // It only follows from the refusal of an earlier batch.
+            Verdict::Refused(it) if it.code() == ErrorCode::OutOfOrderSequenceNumber => {}
+            Verdict::Refused(error) => queue.refusal = Some(error.clone()),
+            _ => queue.refusal = None,
+        }
         self.learn_ratio(&mut batch);
         let done = match verdict {
             Verdict::Appended(appended) => Some(self.succeed(batch, appended)),
@@ -474,12 +483,14 @@ impl<O> Accumulator<O> {
         let limit = self.delivery_timeout;
         let mut done = self.fail_where(
             |batch| now >= batch.created + limit,
-            |batch| {
+            |batch, refusal| {
                 let message = format!(
                     "{} records were not acknowledged within delivery.timeout.ms ({} ms) and may \
-                     be lost; check that the broker is reachable",
+                     be lost; {}",
                     batch.pending.len(),
-                    limit.as_millis()
+                    limit.as_millis(),
+                    refusal
+                        .map_or("check that the broker is reachable".into(), ToString::to_string)
                 );
                 ClientError::new(Kind::TimedOut, message)
             },
@@ -490,20 +501,26 @@ impl<O> Accumulator<O> {
 
     /// Fails everything that waits, with `error`.
     pub fn abort(&mut self, error: &ClientError) -> Vec<Done<O>> {
-        self.fail_where(|_| true, |_| error.clone())
+        self.fail_where(|_| true, |_, _| error.clone())
+    }
+
+    /// The last refusal of a partition whose batches wait to be sent again.
+    pub(super) fn refusal(&self) -> Option<&ClientError> {
+        let mut unfinished = self.queues.iter().filter(|it| it.in_flight + it.batches.len() > 0);
+        unfinished.find_map(|it| it.refusal.as_ref())
     }
 
     fn fail_where(
         &mut self,
         ended: impl Fn(&Batch<O>) -> bool,
-        reason: impl Fn(&Batch<O>) -> ClientError,
+        reason: impl Fn(&Batch<O>, Option<&ClientError>) -> ClientError,
     ) -> Vec<Done<O>> {
         let mut done = Vec::new();
         for slot in Vec::from_iter(self.waiting_slots()) {
             visits::note();
             while self.queues[slot].batches.front().is_some_and(&ended) {
                 let Some(batch) = self.queues[slot].batches.pop_front() else { break };
-                let error = reason(&batch);
+                let error = reason(&batch, self.queues[slot].refusal.as_ref());
                 done.push(self.fail(batch, error));
             }
             self.update_waiting(slot);

@@ -157,14 +157,7 @@ impl Producer {
                     self.shared.wake_senders(&state);
                     let (next, in_time) = self.shared.wait_as_caller(state, deadline);
                     if !in_time {
-                        return Err(ClientError::new(
-                            Kind::TimedOut,
-                            format!(
-                                "buffer.memory stayed full for max.block.ms ({} ms), so the \
-                                 record was not sent; send more slowly or raise buffer.memory",
-                                config.max_block_ms
-                            ),
-                        ));
+                        return Err(buffer_full(next.queues.refusal(), config.max_block_ms));
                     }
                     state = next;
                 }
@@ -323,6 +316,16 @@ fn slot_of<O>(
         topic.sticky = Some(state.queues.stick_to(now, slot));
     }
     Ok(slot)
+}
+
+fn buffer_full(refusal: Option<&ClientError>, max_block_ms: u64) -> ClientError {
+    let advice = "send more slowly or raise buffer.memory";
+    let message = format!(
+        "buffer.memory stayed full for max.block.ms ({max_block_ms} ms), so the record was not \
+         sent; {}",
+        refusal.map_or(advice.into(), ToString::to_string)
+    );
+    ClientError::new(Kind::TimedOut, message)
 }
 
 fn unknown_topic(topic: &str, failure: Option<ClientError>, max_block_ms: u64) -> ClientError {

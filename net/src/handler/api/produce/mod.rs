@@ -64,6 +64,9 @@ const TOPIC_IDS_SINCE: i16 = 13;
 const POSSIBLY_STORED: &str = "The batch may have been stored: the broker's disk is full or failed \
                                after the append. A retry without idempotence can duplicate it.";
 
+const DISK_FULL: &str = "The broker's disk is full, and this batch was not stored. Free disk space \
+                         there, and writes resume.";
+
 /// A request whose batches have their places; the answer is due when the acks rule holds.
 pub struct Started {
     version: i16,
@@ -329,6 +332,7 @@ fn answer<'a>(
         Some(Err(failure)) => {
             let mut answer = PartitionProduceResponse::refused(index, code_of_failure(*failure));
             answer.error_message = match failure {
+                Failure::Full => Some(DISK_FULL.into()),
                 Failure::PossiblyStored => Some(POSSIBLY_STORED.into()),
                 Failure::NotInTransaction => {
                     Some("Partition was not added to the transaction".into())
