@@ -199,7 +199,8 @@ row_replay() { with_backlog 48 run_replay; }
 reassign() {
   jq -n --argjson replicas "$2" \
     '{version: 1, partitions: [range(48) | {topic: "old", partition: ., $replicas}]}' > "$memory/plan"
-  ask "$1" cluster reassign --execute --additional --reassignment-json-file "$memory/plan"
+  ask "$1" cluster reassign --execute --additional --allow-replication-factor-change \
+    --reassignment-json-file "$memory/plan"
 }
 
 run_catchup() {

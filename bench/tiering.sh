@@ -116,7 +116,8 @@ measure_latency() {
 # Topic, replicas.
 move() {
   echo "{\"version\":1,\"partitions\":[{\"topic\":\"$1\",\"partition\":0,\"replicas\":[$2]}]}" > "$work/plan.json"
-  call cluster reassign --reassignment-json-file "$work/plan.json" --execute > /dev/null
+  call cluster reassign --reassignment-json-file "$work/plan.json" --execute \
+    --allow-replication-factor-change > /dev/null
   poll_s=0.01 wait_for cluster has_isr "$1" "$2"
 }
 

@@ -17,5 +17,6 @@ mod cluster_verdicts;
 pub(crate) mod controller_listener;
 mod housekeeping;
 mod many_partitions;
+mod moves_beside_other_tools;
 mod runbooks;
 mod slow_disk;

@@ -1,6 +1,8 @@
 //! `millrace cluster balance`: spreads replicas and leaders evenly over brokers, racks, shards and
 //! disks.
 
+use std::{collections::BTreeSet, time::Duration};
+
 use clap::{Args, ValueEnum};
 use indicatif::HumanBytes;
 use millrace_engine::{group::OFFSETS_TOPIC, txn::TRANSACTION_STATE_TOPIC};
@@ -8,12 +10,13 @@ use millrace_net::client::admin::{Admin, Election};
 
 use super::{
     by_load::LoadPlan,
-    byte_planner::{BytePlanner, loads, weights},
+    byte_planner::{BytePlanner, loads},
     disk_moves::DiskPlan,
     disk_planner::DiskMeasure,
-    layout::{Assignment, Layout, Partition, Sizes, counted},
+    layout::{Assignment, Layout, Partition, Sizes, counted, list, sizes_on, some_names, weights},
     moves::{Moving, Plan, number},
     planner::Planner,
+    rooms::Rooms,
     shard_map::{ShardMap, read_loads},
 };
 use crate::{
@@ -59,11 +62,18 @@ type Shift = (i32, [u64; 2]);
 impl Balance {
     pub fn run(self) -> Outcome {
         let mut admin = self.moving.administration.connect()?;
-        let layout = Layout::read(&mut admin)?;
-        self.check(&layout)?;
-        let sizes = layout.sizes(&mut admin)?;
-        let (wanted, by_load) = self.assignment(&mut admin, &layout, &sizes)?;
+        let layout = self.begin(&mut admin)?;
+        let disks = layout.disks(&mut admin)?;
+        let sizes = sizes_on(&disks);
+        let rooms = Rooms::new(&layout, &disks);
+        let chosen: Vec<_> =
+            layout.partitions.keys().filter(|id| self.includes(id)).cloned().collect();
+        let (wanted, by_load) = self.assignment(&mut admin, &layout, (&sizes, &rooms), &chosen)?;
         let plan = Plan::new(&layout, &sizes, &wanted)?;
+        rooms.check(&wanted)?;
+        let left = rooms.after(&wanted);
+        let mut short: BTreeSet<_> =
+            layout.usable().into_keys().filter(|id| left.limits(&wanted, &chosen, *id)).collect();
         let shifts = (self.by == Measure::Bytes).then(|| shifts(&layout, &sizes, &wanted));
         let Moving { dry_run, json, throttle, .. } = self.moving;
         if !json {
@@ -82,26 +92,71 @@ impl Balance {
         let measure = rates.as_ref().map_or(by_size, DiskMeasure::Rates);
         let disks =
             DiskPlan::read(&mut admin, (&layout, &wanted), measure, |id| self.includes(id))?;
+        short.extend(&disks.short_of_space);
         if !json {
             disks.print(dry_run)?;
         }
         if !dry_run {
             disks.carry_out(&mut admin, &layout, throttle)?;
+            elected += self.finish(&mut admin, &layout)?;
         }
-        if json {
-            let mut fields = vec![
-                ("dry_run", dry_run.into()),
-                ("moves", plan.json()),
-                ("elected", number(elected)),
-            ];
-            fields.extend(shifts.map(|all| ("brokers", all.iter().map(shift_json).collect())));
-            fields.extend(by_load.map(|it| ("brokers", it.json())));
-            fields.push(("log_dir_moves", disks.json()));
-            return Json::Object(fields).print();
+        if !json {
+            return self.print_verdict(elected, &short);
         }
+        let mut fields =
+            vec![("dry_run", dry_run.into()), ("moves", plan.json()), ("elected", number(elected))];
+        fields.extend(shifts.map(|all| ("brokers", all.iter().map(shift_json).collect())));
+        fields.extend(by_load.map(|it| ("brokers", it.json())));
+        fields.push(("log_dir_moves", disks.json()));
+        fields.push(("short_of_space", short.into_iter().map(Json::from).collect()));
+        Json::Object(fields).print()
+    }
+
+    /// The cluster after its reassignments in progress. If Kafka replaces a reassignment and the
+    /// new one is cancelled, the partition keeps the replicas that the first has added.
+    fn begin(&self, admin: &mut Admin) -> Outcome<Layout> {
+        let mut layout = Layout::read(admin)?;
+        self.check(&layout)?;
+        if !layout.moving.is_empty() && !self.moving.dry_run {
+            layout = self.moving.carry_out(admin, &layout, &Plan::default())?;
+            self.check(&layout)?;
+        }
+        Ok(layout)
+    }
+
+    /// Fails if a broker has gone offline, and elects the preferred leaders that were out of sync
+    /// in `before`. Returns their number.
+    fn finish(&self, admin: &mut Admin, before: &Layout) -> Outcome<usize> {
+        let is_late = |layout: &Layout, id: &Partition| {
+            let first = layout.partitions.get(id).and_then(|it| Some((it, it.replicas.first()?)));
+            first.is_some_and(|(info, first)| {
+                !info.isr.contains(first) && layout.nodes.get(first).is_none_or(|it| !it.is_drained)
+            })
+        };
+        let late = before.partitions.keys().filter(|id| self.includes(id) && is_late(before, id));
+        let late: Vec<_> = late.collect();
+        let timeout_ms = self.moving.administration.config()?.0.default_api_timeout_ms;
+        let what = format!(
+            "the preferred leader of {} is in sync; see `millrace cluster health`",
+            some_names(&late)
+        );
+        let now = Layout::wait_until(admin, (Duration::from_millis(timeout_ms), &what), |now| {
+            check_online(now).is_err() || !late.iter().any(|id| is_late(now, id))
+        })?;
+        check_online(&now)?;
+        elect_preferred(admin, &now, |id| late.binary_search(&id).is_ok())
+    }
+
+    /// `short` are the brokers that had no room for some replica.
+    fn print_verdict(&self, elected: usize, short: &BTreeSet<i32>) -> Outcome {
         let mut output = Output::new();
+        if !short.is_empty() {
+            let brokers = list(short);
+            output.line(&format!("Some replicas do not fit on the disks of broker {brokers}."))?;
+        }
         if !self.moving.dry_run {
-            output.line(&format!("Balanced. Moved {}.", counted(elected, "leader")))?;
+            let limit = if short.is_empty() { "" } else { " as far as the free space allows" };
+            output.line(&format!("Balanced{limit}. Moved {}.", counted(elected, "leader")))?;
         }
         output.flush()
     }
@@ -112,12 +167,7 @@ impl Balance {
 
     fn check(&self, layout: &Layout) -> Outcome {
         layout.check_topics(&self.topic)?;
-        let mut offline =
-            layout.nodes.iter().filter(|(_, it)| !it.is_online && !it.is_decommissioned);
-        if let Some((id, _)) = offline.next() {
-            let text = format!("broker {id} is offline; start it or decommission it first");
-            return Err(Failure::line(text));
-        }
+        check_online(layout)?;
         let (usable, factor) = (layout.usable(), self.replication_factor.map(usize::from));
         if let Some(factor) = factor.filter(|factor| *factor > usable.len()) {
             let brokers = counted(usable.len(), "broker");
@@ -130,33 +180,43 @@ impl Balance {
         &self,
         admin: &mut Admin,
         layout: &Layout,
-        sizes: &Sizes,
+        (sizes, rooms): (&Sizes, &Rooms),
+        chosen: &[Partition],
     ) -> Outcome<(Assignment, Option<LoadPlan>)> {
         let loads = read_loads(admin, layout)?;
         let shards = ShardMap::of_loads(layout, &loads);
         let (usable, factor) = (layout.usable(), self.replication_factor.map(usize::from));
-        let chosen: Vec<_> =
-            layout.partitions.keys().filter(|id| self.includes(id)).cloned().collect();
-        let mut planner = Planner::new(usable.clone(), &shards, layout.assignment());
+        let mut planner = Planner::new(usable.clone(), &shards, layout.assignment()).within(rooms);
         for id in chosen.iter().filter(|id| {
             ![OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC].contains(&&*id.0) || !self.topic.is_empty()
         }) {
             factor.into_iter().for_each(|factor| planner.resize(id, factor));
         }
         match self.by {
-            Measure::Replicas => planner.balance(&chosen),
+            Measure::Replicas => planner.balance(chosen),
             Measure::Bytes => {
                 let even = BytePlanner::new(&usable, &weights(sizes), planner.assignment().clone())
-                    .balance(&chosen, &layout.assignment());
+                    .within(rooms)
+                    .balance(chosen, &layout.assignment());
                 planner = Planner::new(usable, &shards, even);
-                planner.balance_leaders(&chosen);
+                planner.balance_leaders(chosen);
             }
             Measure::Load => {
-                let plan = LoadPlan::new(layout, &loads, planner.assignment().clone(), &chosen)?;
+                let plan =
+                    LoadPlan::new(layout, &loads, rooms, planner.assignment().clone(), chosen)?;
                 return Ok((plan.wanted().clone(), Some(plan)));
             }
         }
         Ok((planner.assignment().clone(), None))
+    }
+}
+
+fn check_online(layout: &Layout) -> Outcome {
+    match layout.nodes.iter().find(|(_, it)| !it.is_online && !it.is_decommissioned) {
+        Some((id, _)) => {
+            Err(Failure::line(format!("broker {id} is offline; start it or decommission it first")))
+        }
+        None => Ok(()),
     }
 }
 

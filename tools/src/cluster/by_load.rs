@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::{
-    byte_planner::Weights,
-    layout::{Assignment, Layout, Partition},
+    layout::{Assignment, Layout, Partition, Weights},
     load::unreported,
     load_planner::{Candidate, LoadPlanner, Rates},
+    rooms::Rooms,
     shard_map::{ShardLoads, ShardMap},
 };
 use crate::{
@@ -29,6 +29,7 @@ impl LoadPlan {
     pub fn new(
         layout: &Layout,
         loads: &ShardLoads,
+        rooms: &Rooms,
         assignment: Assignment,
         chosen: &[Partition],
     ) -> Outcome<Self> {
@@ -47,7 +48,7 @@ impl LoadPlan {
             replicas.rotate_left(leader.unwrap_or(0));
         }
         let before = LoadPlanner::new(&brokers, &shards, &rates, present);
-        let mut after = LoadPlanner::new(&brokers, &shards, &rates, assignment);
+        let mut after = LoadPlanner::new(&brokers, &shards, &rates, assignment).within(rooms);
         after.balance(chosen);
         let shares =
             loads.keys().map(|id| (*id, [before.shares(*id), after.shares(*id)])).collect();

@@ -8,23 +8,13 @@ use std::{cmp::Reverse, collections::BTreeMap};
 
 use millrace_engine::types::lean::LeanSort;
 
-use super::layout::{Assignment, Partition, Sizes};
+use super::{
+    layout::{Assignment, Partition, Weights},
+    rooms::Rooms,
+};
 
 /// A move must gain more than the mean load divided by this, so that growing logs cause no churn.
 const TOLERANCE_DIVISOR: u128 = 20;
-
-/// The bytes of one replica of each partition.
-pub type Weights = BTreeMap<Partition, u64>;
-
-/// A replica that is catching up grows to the size of the largest one.
-pub fn weights(sizes: &Sizes) -> Weights {
-    let mut weights = Weights::new();
-    for ((id, _), bytes) in sizes {
-        let weight = weights.entry(id.clone()).or_default();
-        *weight = (*weight).max(*bytes);
-    }
-    weights
-}
 
 /// The bytes of each broker that has replicas.
 pub fn loads(assignment: &Assignment, weights: &Weights) -> BTreeMap<i32, u128> {
@@ -54,6 +44,7 @@ pub struct BytePlanner<'a> {
     assignment: Assignment,
     loads: BTreeMap<i32, u128>,
     mean: u128,
+    rooms: Rooms,
 }
 
 impl<'a> BytePlanner<'a> {
@@ -65,7 +56,12 @@ impl<'a> BytePlanner<'a> {
     ) -> Self {
         let loads = loads(&assignment, weights);
         let mean = loads.values().sum::<u128>() / usable.len().max(1) as u128;
-        Self { usable, weights, assignment, loads, mean }
+        Self { usable, weights, assignment, loads, mean, rooms: Rooms::default() }
+    }
+
+    /// Lets replicas move only to brokers that have room for them.
+    pub fn within(self, rooms: &Rooms) -> Self {
+        Self { rooms: rooms.after(&self.assignment), ..self }
     }
 
     /// Moves replicas of these partitions. `present` is where the replicas are now.
@@ -95,18 +91,22 @@ impl<'a> BytePlanner<'a> {
         let (replicas, bytes) = (&self.assignment[id], *self.weights.get(id).unwrap_or(&0));
         let movable = replicas.iter().filter(|it| stage != Stage::Planned || !present.contains(it));
         let moves = movable
-            .filter_map(|old| Some((*old, self.destination(replicas, *old, bytes.into(), stage)?)));
+            .filter_map(|old| Some((*old, self.destination(id, *old, bytes.into(), stage)?)));
         let Some((old, new)) = moves.max_by_key(|(old, _)| self.load(*old)) else { return false };
         *self.loads.entry(old).or_default() -= u128::from(bytes);
         *self.loads.entry(new).or_default() += u128::from(bytes);
+        self.rooms.add(id, old, -1);
+        self.rooms.add(id, new, 1);
         let replicas = self.assignment.get_mut(id).into_iter().flatten();
         replicas.filter(|it| **it == old).for_each(|it| *it = new);
         true
     }
 
-    fn destination(&self, replicas: &[i32], old: i32, bytes: u128, stage: Stage) -> Option<i32> {
+    fn destination(&self, id: &Partition, old: i32, bytes: u128, stage: Stage) -> Option<i32> {
+        let replicas = &self.assignment[id];
         let crowding = |broker| self.crowding(replicas, old, broker);
         let free = self.usable.keys().copied().filter(|broker| !replicas.contains(broker));
+        let free = free.filter(|broker| self.rooms.fits(id, *broker));
         let new = free.min_by_key(|broker| (crowding(*broker), self.load(*broker)))?;
         let (from, to, tolerance) = (self.load(old), self.load(new), self.mean / TOLERANCE_DIVISOR);
         let is_gain = bytes > 0 && to + bytes + tolerance < from;

@@ -5,10 +5,11 @@ use millrace_engine::config::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS, REMOVED_V
 use millrace_net::client::admin::{Admin, Quorum};
 
 use super::{
-    layout::{Layout, set_listed, some_names},
+    layout::{Layout, set_listed, sizes_on, some_names},
     moves::{Moving, Plan},
     planner::Planner,
     quorum::is_reachable,
+    rooms::Rooms,
     shard_map::ShardMap,
 };
 use crate::{
@@ -95,9 +96,12 @@ impl Decommission {
             return Err(Failure::line(text));
         }
         let shards = ShardMap::read(admin, layout)?;
-        let mut planner = Planner::new(usable, &shards, present.clone());
+        let disks = layout.disks(admin)?;
+        let rooms = Rooms::new(layout, &disks);
+        let mut planner = Planner::new(usable, &shards, present.clone()).within(&rooms);
         present.keys().for_each(|partition| planner.evict(partition, id));
-        let plan = Plan::new(layout, &layout.sizes(admin)?, planner.assignment())?;
+        let plan = Plan::new(layout, &sizes_on(&disks), planner.assignment())?;
+        rooms.check(planner.assignment())?;
         let shrunk = planner.assignment().iter().filter(|(it, to)| to.len() < present[*it].len());
         let shrunk: Vec<_> = shrunk.map(|(partition, _)| partition).collect();
         if !shrunk.is_empty() && !self.allow_fewer_replicas {

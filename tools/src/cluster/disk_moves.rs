@@ -7,6 +7,7 @@ use millrace_net::client::admin::{Admin, LogDir};
 
 use super::{
     disk_planner::{self, DiskMeasure, DiskMove},
+    disks::Disks,
     layout::{Assignment, Layout, POLL, Partition, counted, name, some_names},
     moves::number,
     throttle,
@@ -18,43 +19,24 @@ use crate::{
     table::Table,
 };
 
-/// The log directories of a broker. With per-core listeners, each of its IDs has a part of them.
-struct Disks {
-    dirs: Vec<LogDir>,
-    /// The broker ID that has named each replica.
-    listed_as: BTreeMap<Partition, i32>,
+/// Whether the replica is at its destination, or has left the broker. A directory that has failed
+/// lists no replicas.
+fn is_done(dirs: &[LogDir], it: &DiskMove) -> bool {
+    let has_replica = |dir: &LogDir| {
+        dir.logs.iter().any(|log| (&*log.topic, log.partition) == (&it.id.0, it.id.1))
+    };
+    let has_failed =
+        |dir: &LogDir| dir.failure.is_some() && [&it.from, &it.to].contains(&&dir.path);
+    !dirs.iter().any(|dir| has_failed(dir) || (dir.path != it.to && has_replica(dir)))
 }
 
-impl Disks {
-    fn read(admin: &mut Admin, ids: &[i32]) -> Outcome<Self> {
-        let (mut dirs, mut listed_as) = (Vec::<LogDir>::new(), BTreeMap::new());
-        for id in ids {
-            for mut dir in admin.log_dirs(*id)? {
-                listed_as.extend(
-                    dir.logs.iter().map(|it| ((it.topic.as_str().into(), it.partition), *id)),
-                );
-                match dirs.iter_mut().find(|it| it.path == dir.path) {
-                    Some(known) => known.logs.append(&mut dir.logs),
-                    None => dirs.push(dir),
-                }
-            }
-        }
-        Ok(Self { dirs, listed_as })
-    }
-
-    fn copies(&self) -> usize {
-        self.dirs.iter().flat_map(|it| &it.logs).filter(|it| it.is_future).count()
-    }
-
-    /// Whether the replica is at its destination, or has left the broker.
-    fn is_done(&self, it: &DiskMove) -> bool {
-        let others = self.dirs.iter().filter(|dir| dir.path != it.to).flat_map(|dir| &dir.logs);
-        others.into_iter().all(|log| (&*log.topic, log.partition) != (&it.id.0, it.id.1))
-    }
+/// See the module.
+pub struct DiskPlan {
+    /// The moves of each broker, with the broker ID to ask for each.
+    moves: BTreeMap<i32, Vec<(DiskMove, i32)>>,
+    /// The brokers with a disk that has no room for some replica.
+    pub short_of_space: Vec<i32>,
 }
-
-/// The moves of each broker, with the broker ID to ask for each.
-pub struct DiskPlan(BTreeMap<i32, Vec<(DiskMove, i32)>>);
 
 impl DiskPlan {
     /// Replicas that `wanted` takes off their broker do not count.
@@ -65,24 +47,25 @@ impl DiskPlan {
         is_movable: impl Fn(&Partition) -> bool,
     ) -> Outcome<Self> {
         let mut moves = BTreeMap::new();
-        for (id, node) in layout.nodes.iter().filter(|(_, it)| it.is_online) {
-            let Disks { mut dirs, listed_as } = Disks::read(admin, &node.listed_as)?;
+        let mut short_of_space = Vec::new();
+        for (id, Disks { mut dirs, listed_as }) in layout.disks(admin)? {
             let stays =
-                |partition: Partition| wanted.get(&partition).is_some_and(|it| it.contains(id));
+                |partition: Partition| wanted.get(&partition).is_some_and(|it| it.contains(&id));
             dirs.iter_mut().for_each(|dir| {
                 dir.logs.retain(|it| stays((it.topic.as_str().into(), it.partition)))
             });
-            let planned = disk_planner::plan(&dirs, measure, &is_movable).into_iter();
-            moves.insert(
-                *id,
-                planned.map(|it| (listed_as[&it.id], it)).map(|(id, it)| (it, id)).collect(),
-            );
+            let planned = disk_planner::plan(&dirs, measure, &is_movable);
+            if disk_planner::lacks_room(&dirs, &planned, &is_movable) {
+                short_of_space.push(id);
+            }
+            let planned = planned.into_iter().map(|it| (listed_as[&it.id], it));
+            moves.insert(id, planned.map(|(id, it)| (it, id)).collect());
         }
-        Ok(Self(moves))
+        Ok(Self { moves, short_of_space })
     }
 
     fn moves(&self) -> impl Iterator<Item = (i32, &DiskMove)> {
-        self.0.iter().flat_map(|(broker, moves)| moves.iter().map(|it| (*broker, &it.0)))
+        self.moves.iter().flat_map(|(broker, moves)| moves.iter().map(|it| (*broker, &it.0)))
     }
 
     pub fn json(&self) -> Json {
@@ -129,7 +112,7 @@ impl DiskPlan {
     }
 
     fn start(&self, admin: &mut Admin) -> Outcome {
-        for (DiskMove { id, to, .. }, broker) in self.0.values().flatten() {
+        for (DiskMove { id, to, .. }, broker) in self.moves.values().flatten() {
             let started = admin.move_replica(*broker, &id.0, id.1, to);
             started.map_err(|error| error.during(&format!("moving {} to {to}", name(id))))?;
         }
@@ -137,13 +120,14 @@ impl DiskPlan {
     }
 
     fn follow(&self, admin: &mut Admin, layout: &Layout) -> Outcome {
-        for (broker, moves) in &self.0 {
+        for (broker, moves) in &self.moves {
             // A copy shows only once it has begun, and is missing for a moment at its end.
             let mut quiet_polls = 0;
             loop {
                 let disks = Disks::read(admin, &layout.node(*broker)?.listed_as)?;
-                quiet_polls = if disks.copies() > 0 { 0 } else { quiet_polls + 1 };
-                let left = moves.iter().filter(|it| quiet_polls > 0 && !disks.is_done(&it.0));
+                quiet_polls = if disks.has_copies() { 0 } else { quiet_polls + 1 };
+                let left =
+                    moves.iter().filter(|it| quiet_polls > 0 && !is_done(&disks.dirs, &it.0));
                 let left: Vec<_> = left.map(|it| &it.0.id).collect();
                 if quiet_polls > 0 && left.is_empty() {
                     break;

@@ -3,25 +3,24 @@
 //! Each move makes a disk strictly better off than the one that it relieves was, so planning ends,
 //! and even disks get an empty plan. No plan fills a disk.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use millrace_engine::types::lean::LeanSort;
 use millrace_net::client::admin::LogDir;
 
-use super::{byte_planner::Weights, layout::Partition};
+use super::{
+    disks::{needed_bytes, room_bytes},
+    layout::{Partition, Weights},
+};
 
 /// A move must gain more than this share of the mean, so that growing logs cause no churn.
 const TOLERANCE: f64 = 0.1;
 
 /// A disk that is written more slowly than this, in bytes per second, is not worth a copy.
 const BUSY_RATE: f64 = 1e6;
-
-/// The bytes that moves may bring to a disk. They leave a tenth of it free, and a fuller disk takes
-/// only a hundredth of its free space.
-fn room_bytes(dir: &LogDir, free_bytes: u64) -> u64 {
-    let total_bytes = dir.total_bytes.map_or(0, |it| it.max(0).unsigned_abs());
-    free_bytes.saturating_sub(total_bytes / 10).max(free_bytes / 100)
-}
 
 /// What is evened out.
 #[derive(Clone, Copy)]
@@ -92,6 +91,23 @@ pub fn plan(
     moved.collect()
 }
 
+/// Whether a disk would have no room for one more of the movable replicas, after `moves`.
+pub fn lacks_room(
+    dirs: &[LogDir],
+    moves: &[DiskMove],
+    is_movable: impl Fn(&Partition) -> bool,
+) -> bool {
+    let (disks, mut replicas) = read(dirs, DiskMeasure::Replicas);
+    let moved: BTreeSet<_> = moves.iter().map(|it| (&*it.id.0, it.id.1)).collect();
+    replicas.retain(|it| !moved.contains(&(it.topic, it.index)));
+    replicas.retain(|it| is_movable(&(it.topic.into(), it.index)));
+    disks.iter().enumerate().any(|(at, disk)| {
+        let coming = moves.iter().filter(|it| it.to == disk.path).map(|it| needed_bytes(it.bytes));
+        let left_bytes = disk.room_bytes.saturating_sub(coming.sum());
+        replicas.iter().any(|it| it.from != at && needed_bytes(it.bytes) > left_bytes)
+    })
+}
+
 fn read<'a>(dirs: &'a [LogDir], measure: DiskMeasure<'_>) -> (Vec<Disk<'a>>, Vec<Replica<'a>>) {
     let dirs: Vec<_> = dirs.iter().filter(|it| it.failure.is_none()).collect();
     let mut replicas = BTreeMap::<_, Replica<'_>>::new();
@@ -101,10 +117,9 @@ fn read<'a>(dirs: &'a [LogDir], measure: DiskMeasure<'_>) -> (Vec<Disk<'a>>, Vec
         let own_bytes: f64 = dir.logs.iter().map(|it| it.bytes.max(0) as f64).sum();
         let is_by_bytes = matches!(measure, DiskMeasure::Bytes);
         let capacity = if is_by_bytes { (own_bytes + free_bytes as f64).max(1.0) } else { 1.0 };
-        let room_bytes = room_bytes(dir, free_bytes);
         disks.push(Disk {
             path: &dir.path,
-            room_bytes,
+            room_bytes: room_bytes(dir),
             capacity,
             weight: 0,
             topics: BTreeMap::new(),
@@ -164,7 +179,8 @@ fn improve<'a>(
 ) -> bool {
     let old = it.to;
     disks[old].remove(it);
-    let fitting = (0..disks.len()).filter(|at| *at == it.from || disks[*at].room_bytes >= it.bytes);
+    let needed = needed_bytes(it.bytes);
+    let fitting = (0..disks.len()).filter(|at| *at == it.from || disks[*at].room_bytes >= needed);
     let better = if matches!(measure, DiskMeasure::Replicas) {
         let cost =
             |at: &usize| (disks[*at].topics.get(it.topic).copied().unwrap_or(0), disks[*at].weight);
@@ -179,8 +195,8 @@ fn improve<'a>(
         })
     };
     if let Some(new) = better {
-        disks[old].room_bytes += if old == it.from { 0 } else { it.bytes };
-        disks[new].room_bytes -= if new == it.from { 0 } else { it.bytes };
+        disks[old].room_bytes += if old == it.from { 0 } else { needed };
+        disks[new].room_bytes -= if new == it.from { 0 } else { needed };
         it.to = new;
     }
     disks[it.to].add(it);
@@ -194,7 +210,11 @@ mod tests {
 
     use super::*;
 
-    fn dir(at: usize, total_bytes: i64, logs: Vec<LogSize>) -> LogDir {
+    /// The tests give sizes in this unit.
+    const GIB: i64 = 1 << 30;
+
+    fn dir(at: usize, total_gib: i64, logs: Vec<LogSize>) -> LogDir {
+        let total_bytes = total_gib * GIB;
         let usable_bytes = Some(total_bytes - logs.iter().map(|it| it.bytes).sum::<i64>());
         LogDir {
             path: at.to_string(),
@@ -205,7 +225,8 @@ mod tests {
         }
     }
 
-    fn log(topic: usize, partition: i32, bytes: i64) -> LogSize {
+    fn log(topic: usize, partition: i32, gib: i64) -> LogSize {
+        let bytes = gib * GIB;
         LogSize { topic: topic.to_string(), partition, bytes, offset_lag: 0, is_future: false }
     }
 
@@ -218,7 +239,7 @@ mod tests {
             dirs.iter().flat_map(|from| from.logs.iter().map(move |it| (place(from, it), it)));
         let logs =
             |to: &LogDir| all.clone().filter(|it| it.0 == to.path).map(|it| it.1.clone()).collect();
-        let total = |it: &LogDir| it.total_bytes.expect("known");
+        let total = |it: &LogDir| it.total_bytes.expect("known") / GIB;
         dirs.iter().enumerate().map(|(at, it)| dir(at, total(it), logs(it))).collect()
     }
 
@@ -259,6 +280,11 @@ mod tests {
         assert_eq!(moves(dir(1, 1_000, coming.collect())), 0);
         let coming = vec![LogSize { is_future: true, ..log(0, 0, 1) }];
         assert_eq!(moves(dir(1, 200, coming)), 0, "the first copy needs the room");
+        let empty = dir(0, 1_000, (0..6).map(|index| log(0, index, 0)).collect());
+        let filled = LogDir { usable_bytes: Some(128 << 20), ..dir(1, 1_000, Vec::new()) };
+        let both = [empty, filled];
+        assert_eq!(plan(&both, DiskMeasure::Replicas, |_| true), [], "the headroom is no room");
+        assert!(lacks_room(&both, &[], |_| true));
         let trickle = (0..6).map(|index| (("0".into(), index), 23)).collect();
         assert_eq!(
             plan(&[full, dir(1, 1_000, Vec::new())], DiskMeasure::Rates(&trickle), |_| true),

@@ -18,6 +18,7 @@ use millrace_net::client::{
     cluster::{Broker, Cluster, PartitionInfo},
 };
 
+use super::disks::Disks;
 use crate::failure::{Failure, Outcome};
 
 /// How often a command that waits reads the cluster again.
@@ -55,7 +56,8 @@ impl Layout {
         let (cluster, fenced) = (admin.describe_cluster()?, admin.fenced_brokers()?);
         let settings = admin.describe_configs(&Resource::AllBrokers, None)?;
         let layout = Self::new(cluster, fenced, &settings);
-        Ok(layout.with_partitions(admin.reassignments()?, admin.metadata(None)?))
+        let (metadata, moving) = admin.placement()?;
+        Ok(layout.with_partitions(moving, metadata))
     }
 
     /// The brokers, without partitions. `settings` are the cluster-wide defaults.
@@ -96,7 +98,12 @@ impl Layout {
             for mut it in topic.partitions {
                 it.leader = self.node_of(it.leader);
                 (it.replicas, it.isr) = (self.nodes_of(&it.replicas), self.nodes_of(&it.isr));
-                self.partitions.insert((name.clone(), it.partition), it);
+                let id = (name.clone(), it.partition);
+                // The metadata may be from before the move or after it.
+                if let Some(moving) = self.moving.get(&id) {
+                    it.replicas.clone_from(&moving.replicas);
+                }
+                self.partitions.insert(id, it);
             }
         }
         self
@@ -170,23 +177,45 @@ impl Layout {
         }
     }
 
+    /// The log directories of the online brokers.
+    pub fn disks(&self, admin: &mut Admin) -> Outcome<BTreeMap<i32, Disks>> {
+        let online = self.nodes.iter().filter(|(_, node)| node.is_online);
+        online.map(|(id, node)| Ok((*id, Disks::read(admin, &node.listed_as)?))).collect()
+    }
+
     /// The bytes of each replica on the online brokers.
     pub fn sizes(&self, admin: &mut Admin) -> Outcome<Sizes> {
-        let mut sizes = Sizes::new();
-        for (id, node) in self.nodes.iter().filter(|(_, node)| node.is_online) {
-            for listed in &node.listed_as {
-                let logs = admin.log_dirs(*listed)?.into_iter().flat_map(|dir| dir.logs);
-                sizes.extend(logs.filter(|log| !log.is_future).map(|log| {
-                    (((log.topic.into(), log.partition), *id), log.bytes.max(0).unsigned_abs())
-                }));
-            }
-        }
-        Ok(sizes)
+        Ok(sizes_on(&self.disks(admin)?))
     }
 }
 
 /// Bytes by partition and broker.
 pub type Sizes = BTreeMap<(Partition, i32), u64>;
+
+/// The bytes of one replica of each partition.
+pub type Weights = BTreeMap<Partition, u64>;
+
+/// The bytes of each replica on these disks.
+pub fn sizes_on(disks: &BTreeMap<i32, Disks>) -> Sizes {
+    let mut sizes = Sizes::new();
+    for (id, disks) in disks {
+        let logs = disks.dirs.iter().flat_map(|dir| &dir.logs).filter(|log| !log.is_future);
+        sizes.extend(logs.map(|log| {
+            (((log.topic.as_str().into(), log.partition), *id), log.bytes.max(0).unsigned_abs())
+        }));
+    }
+    sizes
+}
+
+/// A replica that is catching up grows to the size of the largest one.
+pub fn weights(sizes: &Sizes) -> Weights {
+    let mut weights = Weights::new();
+    for ((id, _), bytes) in sizes {
+        let weight = weights.entry(id.clone()).or_default();
+        *weight = (*weight).max(*bytes);
+    }
+    weights
+}
 
 /// Adds a broker to one of the cluster's lists of node IDs, or removes it.
 pub fn set_listed(admin: &mut Admin, setting: &str, id: i32, is_listed: bool) -> Outcome {

@@ -10,6 +10,7 @@ use millrace_engine::types::{Work, lean::LeanSort};
 
 use super::{
     layout::{Assignment, Partition},
+    rooms::Rooms,
     shard_map::ShardMap,
 };
 
@@ -38,6 +39,7 @@ pub struct LoadPlanner<'a> {
     assignment: Assignment,
     /// The work of a broker: of one shard, and with `None` of all.
     loads: BTreeMap<(i32, Option<u16>), f64>,
+    rooms: Rooms,
 }
 
 impl<'a> LoadPlanner<'a> {
@@ -48,14 +50,25 @@ impl<'a> LoadPlanner<'a> {
         rates: &'a Rates,
         assignment: Assignment,
     ) -> Self {
-        let mut planner =
-            Self { brokers, shards, rates, assignment: Assignment::new(), loads: BTreeMap::new() };
+        let mut planner = Self {
+            brokers,
+            shards,
+            rates,
+            assignment: Assignment::new(),
+            loads: BTreeMap::new(),
+            rooms: Rooms::default(),
+        };
         for (id, replicas) in &assignment {
             for (rank, broker) in replicas.iter().enumerate() {
                 planner.add(id, *broker, planner.work(id, rank, replicas.len()));
             }
         }
         Self { assignment, ..planner }
+    }
+
+    /// Lets replicas move only to brokers that have room for them.
+    pub fn within(self, rooms: &Rooms) -> Self {
+        Self { rooms: rooms.after(&self.assignment), ..self }
     }
 
     pub fn assignment(&self) -> &Assignment {
@@ -158,10 +171,13 @@ impl<'a> LoadPlanner<'a> {
             let free = brokers
                 .iter()
                 .filter(|(id, it)| !replicas.contains(id) && (rank > 0 || it.may_lead));
+            let free = free.filter(|it| self.rooms.fits(id, *it.0));
             let free: Vec<_> =
                 free.filter(|it| crowding(it.0) <= crowding(&old)).map(|it| *it.0).collect();
             let work = self.work(id, rank, replicas.len());
             if let Some(new) = self.shift(id, old, work, &free, COPY_TOLERANCE) {
+                self.rooms.add(id, old, -1);
+                self.rooms.add(id, new, 1);
                 replicas[rank] = new;
                 self.assignment.insert(id.clone(), replicas);
                 return true;

@@ -1,8 +1,9 @@
 //! `millrace cluster`: describes a cluster, and moves partitions, leaders and votes between its
 //! nodes.
 //!
-//! `layout` reads the cluster, `shard_map` its shards, and the planners decide where replicas go.
-//! `moves`, `disk_moves` and `throttle` carry a plan out. The other modules are the subcommands.
+//! `layout` reads the cluster, `shard_map` its shards and `disks` its log directories. The planners
+//! decide where replicas go, within the free space that `rooms` counts. `moves`, `disk_moves`,
+//! `paused_copies` and `throttle` carry a plan out. The other modules are the subcommands.
 
 mod balance;
 mod by_load;
@@ -10,6 +11,7 @@ mod byte_planner;
 mod decommission;
 mod disk_moves;
 mod disk_planner;
+mod disks;
 mod drain;
 mod features;
 mod finalize_upgrade;
@@ -20,11 +22,13 @@ mod load_planner;
 mod log_dirs;
 mod members;
 mod moves;
+mod paused_copies;
 mod plan_file;
 mod planner;
 mod quorum;
 mod reassign;
 mod recover_quorum;
+mod rooms;
 mod shard_map;
 mod status;
 mod throttle;

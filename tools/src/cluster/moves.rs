@@ -8,12 +8,17 @@ use std::{
 
 use clap::Args;
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
-use millrace_engine::types::lean::LeanCollect;
+use millrace_engine::{
+    group::OFFSETS_TOPIC, meta::SCHEMAS_TOPIC, txn::TRANSACTION_STATE_TOPIC,
+    types::lean::LeanCollect,
+};
 use millrace_net::client::admin::Admin;
 
 use super::{
-    layout::{Assignment, Layout, POLL, Partition, Sizes, counted, list, name, some_names},
-    throttle,
+    layout::{
+        Assignment, Layout, POLL, Partition, Sizes, counted, list, name, sizes_on, some_names,
+    },
+    paused_copies, throttle,
 };
 use crate::{
     bootstrap::Administration,
@@ -26,6 +31,9 @@ use crate::{
 
 /// How often progress is printed if standard error is no terminal.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The topics to which a cluster adds replicas by itself.
+const GROWING_TOPICS: [&str; 3] = [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, SCHEMAS_TOPIC];
 
 /// The flags of the commands that move replicas.
 #[derive(Debug, Args)]
@@ -50,6 +58,7 @@ pub fn rate(text: &str) -> Result<usize, String> {
 }
 
 /// The partitions whose replicas change.
+#[derive(Default)]
 pub struct Plan {
     /// The present replicas, the new ones, and the bytes to copy.
     moves: Vec<(Partition, Vec<i32>, Vec<i32>, u64)>,
@@ -130,10 +139,31 @@ pub fn number(count: impl TryInto<i64>) -> Json {
     count.try_into().ok().into()
 }
 
-/// Starts moving the partitions. The error names those that were refused.
-pub fn start(admin: &mut Admin, targets: &Assignment) -> Outcome {
-    let targets = targets.iter().map(|(id, to)| (id.clone(), Some(to.clone()))).collect_map();
-    let refused = admin.reassign(&targets)?;
+/// Starts moving the partitions, unless their replicas have changed since `layout`, on which the
+/// plan is based. The controller keeps the number of replicas unless the plan changes it. The error
+/// names the partitions that were refused.
+pub fn start(admin: &mut Admin, layout: &Layout, targets: &Assignment) -> Outcome {
+    if targets.is_empty() {
+        return Ok(());
+    }
+    let planned_from = layout.assignment();
+    let now = Layout::read(admin)?.assignment();
+    let changed = targets.keys().filter(|id| now.get(*id) != planned_from.get(*id));
+    let changed: Vec<_> = changed.collect();
+    if !changed.is_empty() {
+        return Err(Failure::line(format!(
+            "the replicas of {} have just changed, so no move was started; repeat the command",
+            some_names(&changed)
+        )));
+    }
+    let those = |is_resized: bool| {
+        let differs =
+            |id: &Partition, to: &[i32]| now.get(id).is_some_and(|it| it.len() != to.len());
+        let those = targets.iter().filter(|(id, to)| differs(id, to) == is_resized);
+        those.map(|(id, to)| (id.clone(), Some(to.clone()))).collect_map()
+    };
+    let mut refused = admin.reassign_without_resizing(&those(false))?;
+    refused.extend(admin.reassign(&those(true))?);
     let Some(error) = refused.values().next() else { return Ok(()) };
     let names = some_names(&refused.keys().collect::<Vec<_>>());
     Err(Failure::line(format!("cannot reassign {names}: {error}")))
@@ -148,13 +178,17 @@ pub fn progress(layout: &Layout, sizes: &Sizes, id: &Partition) -> (u64, u64) {
 }
 
 impl Moving {
-    /// Starts the plan, and waits until it and all earlier reassignments have ended.
+    /// Starts the plan, and waits until it and all earlier reassignments have ended. Fails if one
+    /// of them was cancelled.
     pub fn carry_out(&self, admin: &mut Admin, layout: &Layout, plan: &Plan) -> Outcome<Layout> {
         let targets = plan.targets();
         if let Some(rate) = self.throttle {
             throttle::set(admin, layout, &targets, rate)?;
         }
-        let outcome = start(admin, &targets).and_then(|()| follow(admin, &targets));
+        let mut awaited = layout.assignment();
+        awaited.retain(|id, _| layout.moving.contains_key(id));
+        awaited.extend(targets.clone());
+        let outcome = start(admin, layout, &targets).and_then(|()| follow(admin, &awaited));
         if self.throttle.is_none() {
             return outcome;
         }
@@ -184,13 +218,9 @@ fn follow(admin: &mut Admin, targets: &Assignment) -> Outcome<Layout> {
     loop {
         let layout = Layout::read(admin)?;
         if layout.moving.is_empty() {
-            // The offsets topic grows by itself, and a broker may not have heard of a move yet.
-            let now = layout.assignment();
-            let lacks = |id, to: &[i32]| {
-                now.get(id).is_some_and(|it| to.iter().any(|broker| !it.contains(broker)))
-            };
-            let missed: Vec<_> =
-                targets.iter().filter(|(id, to)| lacks(*id, to)).map(|it| it.0).collect();
+            // A broker may not have heard of a move yet.
+            let missed = targets.iter().filter(|(id, to)| has_missed(&layout, id, to));
+            let missed: Vec<_> = missed.map(|it| it.0).collect();
             if missed.is_empty() {
                 bar.finish_and_clear();
                 return Ok(layout);
@@ -203,11 +233,12 @@ fn follow(admin: &mut Admin, targets: &Assignment) -> Outcome<Layout> {
             }
         } else {
             // A broker that has just died is still listed, and the next round does without it.
-            let sizes = layout.sizes(admin).unwrap_or_default();
+            let disks = layout.disks(admin).unwrap_or_default();
+            let sizes = sizes_on(&disks);
             let left = layout.moving.keys().map(|id| progress(&layout, &sizes, id));
             let left: u64 = left.map(|(done, needed)| needed - done).sum();
             (total, changed) = (left.max(total), Instant::now());
-            let text = describe(&layout);
+            let text = describe(&layout, &paused_copies::redirect(admin, &layout, &disks, &sizes));
             if bar.is_hidden() && reported.elapsed() >= REPORT_INTERVAL {
                 reported = Instant::now();
                 millrace_engine::notice!(info: "millrace: {} to copy, {text}", HumanBytes(left));
@@ -221,9 +252,26 @@ fn follow(admin: &mut Admin, targets: &Assignment) -> Outcome<Layout> {
     }
 }
 
-fn describe(layout: &Layout) -> String {
+/// Whether a partition that is not moving has other replicas than `to`.
+fn has_missed(layout: &Layout, id: &Partition, to: &[i32]) -> bool {
+    layout.partitions.get(id).map(|it| &it.replicas[..]).is_some_and(|now| {
+        let has_grown = GROWING_TOPICS.contains(&&*id.0)
+            && now.len() > to.len()
+            && to.iter().all(|broker| now.contains(broker));
+        now != to && !has_grown
+    })
+}
+
+/// `full` are the brokers on which a copy waits for free space.
+fn describe(layout: &Layout, full: &BTreeSet<i32>) -> String {
     let adding = layout.moving.values().flat_map(|it| &it.adding);
     let offline: BTreeSet<_> = adding.filter(|id| !layout.is_online(**id)).collect();
-    let left = format!("{} left", counted(layout.moving.len(), "partition"));
-    if offline.is_empty() { left } else { format!("{left}, waiting for broker {}", list(offline)) }
+    let mut parts = vec![format!("{} left", counted(layout.moving.len(), "partition"))];
+    if !offline.is_empty() {
+        parts.push(format!("waiting for broker {}", list(offline)));
+    }
+    if !full.is_empty() {
+        parts.push(format!("waiting for free space on broker {}", list(full)));
+    }
+    parts.join(", ")
 }

@@ -4,6 +4,9 @@
 //! partition, or else one with fewer replicas of the topic, or else with fewer replicas in all.
 //! Both are counted for the broker and for the partition's shard on it. So planning ends, and a
 //! balanced cluster gets an empty plan. Replicas count equally, whatever their size.
+//!
+//! A replica goes to a broker without room only if it must go somewhere and no broker has room.
+//! [`Rooms::check`] then refuses the plan.
 
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
@@ -11,6 +14,7 @@ use millrace_engine::types::lean::LeanSort;
 
 use super::{
     layout::{Assignment, Partition},
+    rooms::Rooms,
     shard_map::ShardMap,
 };
 
@@ -75,6 +79,7 @@ pub struct Planner<'a> {
     load: Load<'a>,
     /// How often each broker has got a replica beside each first replica.
     partners: Counts<(i32, i32)>,
+    rooms: Rooms,
 }
 
 impl<'a> Planner<'a> {
@@ -88,7 +93,24 @@ impl<'a> Planner<'a> {
         for (id, replicas) in &assignment {
             replicas.iter().for_each(|broker| load.add(id, *broker, 1));
         }
-        Self { usable, present: assignment.clone(), assignment, load, partners: Counts::new() }
+        Self {
+            usable,
+            present: assignment.clone(),
+            assignment,
+            load,
+            partners: Counts::new(),
+            rooms: Rooms::default(),
+        }
+    }
+
+    /// Makes it plan with the free space of the brokers.
+    pub fn within(self, rooms: &Rooms) -> Self {
+        Self { rooms: rooms.after(&self.assignment), ..self }
+    }
+
+    fn count(&mut self, id: &Partition, broker: i32, count: i64) {
+        self.load.add(id, broker, count);
+        self.rooms.add(id, broker, count);
     }
 
     pub fn assignment(&self) -> &Assignment {
@@ -105,7 +127,9 @@ impl<'a> Planner<'a> {
     fn best_free(&self, id: &Partition, others: &[i32]) -> Option<i32> {
         let free = self.usable.keys().copied().filter(|broker| !others.contains(broker));
         let partnered = |broker| others.first().map(|it| self.partners.of(&id.0, (*it, broker)));
-        free.min_by_key(|broker| (self.cost(id, others, *broker), partnered(*broker)))
+        free.min_by_key(|it| {
+            (!self.rooms.fits(id, *it), self.cost(id, others, *it), partnered(*it))
+        })
     }
 
     fn edit<T>(&mut self, id: &Partition, edit: impl FnOnce(&mut Self, &mut Vec<i32>) -> T) -> T {
@@ -119,9 +143,9 @@ impl<'a> Planner<'a> {
     pub fn evict(&mut self, id: &Partition, broker: i32) {
         self.edit(id, |planner, replicas| {
             let Some(at) = replicas.iter().position(|it| *it == broker) else { return };
-            planner.load.add(id, replicas.remove(at), -1);
+            planner.count(id, replicas.remove(at), -1);
             if let Some(new) = planner.best_free(id, replicas) {
-                planner.load.add(id, new, 1);
+                planner.count(id, new, 1);
                 replicas.insert(at, new);
             }
         });
@@ -133,14 +157,14 @@ impl<'a> Planner<'a> {
             while let Some(new) =
                 planner.best_free(id, replicas).filter(|_| replicas.len() < factor)
             {
-                planner.load.add(id, new, 1);
+                planner.count(id, new, 1);
                 replicas.first().inspect(|it| planner.partners.add(&id.0, (**it, new), 1));
                 replicas.push(new);
             }
             while replicas.len() > factor {
                 let worst =
                     (0..replicas.len()).max_by_key(|at| planner.cost(id, replicas, replicas[*at]));
-                planner.load.add(id, replicas.remove(worst.unwrap_or(0)), -1);
+                planner.count(id, replicas.remove(worst.unwrap_or(0)), -1);
             }
         });
     }
@@ -191,10 +215,12 @@ impl<'a> Planner<'a> {
             worst_first.lean_sort_by_key(|at| Reverse(planner.cost(id, replicas, replicas[*at])));
             worst_first.into_iter().any(|at| {
                 let old = replicas.remove(at);
-                planner.load.add(id, old, -1);
+                planner.count(id, old, -1);
                 let cost = |broker: &i32| planner.cost(id, replicas, *broker);
+                let must_leave = !planner.usable.contains_key(&old);
                 let new = planner.best_free(id, replicas).filter(|it| cost(it) < cost(&old));
-                planner.load.add(id, new.unwrap_or(old), 1);
+                let new = new.filter(|it| must_leave || planner.rooms.fits(id, *it));
+                planner.count(id, new.unwrap_or(old), 1);
                 replicas.insert(at, new.unwrap_or(old));
                 new.is_some()
             })
@@ -319,6 +345,30 @@ mod tests {
         let copies =
             after.iter().flat_map(|(id, new)| new.iter().filter(|it| !before[id].contains(it)));
         assert_eq!(copies.collect::<Vec<_>>(), [&4; 6]);
+    }
+
+    #[test]
+    fn a_broker_gets_no_more_than_it_has_room_for() {
+        let before = topics(&[12], &[1]);
+        let all: Vec<_> = before.keys().cloned().collect();
+        let shards = ShardMap::default();
+        let plan = |rooms: &Rooms, evicts: bool| {
+            let mut planner = Planner::new(brokers("aaa"), &shards, before.clone()).within(rooms);
+            if evicts {
+                planner.usable.remove(&1);
+                all.iter().for_each(|id| planner.evict(id, 1));
+            }
+            planner.balance(&all);
+            let stored = |id| planner.assignment.values().filter(|it| it.contains(&id)).count();
+            ([1, 2, 3].map(stored), rooms.check(&planner.assignment).is_ok())
+        };
+        let one_is_full = Rooms::of_bytes(&[(2, 2)], &before);
+        assert_eq!(plan(&one_is_full, false), ([5, 2, 5], true));
+        assert_eq!(plan(&one_is_full, true), ([0, 2, 10], true));
+        let both_are_full = Rooms::of_bytes(&[(2, 2), (3, 0)], &before);
+        assert_eq!(plan(&both_are_full, false), ([10, 2, 0], true));
+        let (stored, fits) = plan(&both_are_full, true);
+        assert_eq!((stored[1] + stored[2], fits), (12, false));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! `millrace cluster reassign`: what `kafka-reassign-partitions.sh` does and prints.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     thread,
     time::{Duration, Instant},
@@ -12,10 +12,12 @@ use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::admin::Admin;
 
 use super::{
+    disks::Disks,
     layout::{Assignment, Layout, POLL, Partition, list, name, some_names},
     moves::{self, rate},
     plan_file::{self, PlanFile},
     planner::Planner,
+    rooms::Rooms,
     shard_map::ShardMap,
     throttle,
 };
@@ -68,9 +70,15 @@ pub struct Reassign {
     /// Let --execute run while other moves are in progress, or change their throttle
     #[arg(long)]
     additional: bool,
-    /// Refuse a file that changes a partition's number of replicas
+    /// Let --execute change a partition's number of replicas
+    #[arg(long, conflicts_with = "disallow_replication_factor_change")]
+    allow_replication_factor_change: bool,
+    /// Refuse a file that changes a partition's number of replicas, which is the default
     #[arg(long)]
     disallow_replication_factor_change: bool,
+    /// As Kafka's tool, allow a change of that number, and exit with 0 whatever --verify finds.
+    #[arg(long, hide = true)]
+    kafka_defaults: bool,
     /// Keep the throttles after --verify or --cancel
     #[arg(long)]
     preserve_throttles: bool,
@@ -116,7 +124,8 @@ impl Reassign {
         let is_chosen = |id: &Partition, _: &mut Vec<i32>| topics.iter().any(|it| *it == *id.0);
         let mut present = layout.assignment();
         let shards = ShardMap::read(admin, layout).unwrap_or_default();
-        let mut planner = Planner::new(usable, &shards, present.clone());
+        let rooms = read_rooms(admin, layout);
+        let mut planner = Planner::new(usable, &shards, present.clone()).within(&rooms);
         present.retain(is_chosen);
         let count = BTreeSet::from_iter(layout.nodes_of(&self.brokers)).len();
         if let Some((id, replicas)) = present.iter().find(|(_, replicas)| replicas.len() > count) {
@@ -127,6 +136,7 @@ impl Reassign {
         planner.balance(&present.keys().cloned().collect::<Vec<_>>());
         let mut proposed = planner.assignment().clone();
         proposed.retain(is_chosen);
+        rooms.check(&proposed)?;
         output.line(&format!(
             "Current partition replica assignment\n{}\n",
             plan_file::format(&present)
@@ -144,15 +154,35 @@ impl Reassign {
         }
         let mut present = layout.assignment();
         present.retain(|id, _| targets.contains_key(id));
+        let mut resized = Vec::new();
         for (id, to) in targets {
             let refuse = |why: &str| Failure::line(format!("partition {} {why}", name(id)));
             let from = present.get(id).ok_or_else(|| refuse("does not exist"))?;
             to.iter().try_for_each(|broker| layout.node(*broker).map(drop))?;
-            if self.disallow_replication_factor_change && from.len() != to.len() {
-                return Err(refuse("would get another replication factor"));
-            }
+            resized.extend((from.len() != to.len()).then_some(id));
         }
+        self.check_resizing(&resized)?;
         Ok(present)
+    }
+
+    /// A saved file may be older than a change of the replication factor, and would undo it.
+    fn check_resizing(&self, resized: &[&Partition]) -> Outcome {
+        if resized.is_empty() || self.allow_replication_factor_change {
+            return Ok(());
+        }
+        let text = format!("{} would get another replication factor", some_names(resized));
+        if self.disallow_replication_factor_change {
+            return Err(Failure::line(text));
+        } else if !self.kafka_defaults {
+            return Err(Failure::line(format!(
+                "{text}; correct the file, or pass --allow-replication-factor-change"
+            )));
+        }
+        let names = some_names(resized);
+        millrace_engine::notice!(
+            "millrace: warning: this changes the replication factor of {names}"
+        );
+        Ok(())
     }
 
     fn execute(&self, session: &mut Session, file: &PlanFile) -> Outcome {
@@ -160,6 +190,11 @@ impl Reassign {
         let targets = file.assignment.iter().map(|(id, to)| (id.clone(), layout.nodes_of(to)));
         let targets: Assignment = targets.collect_map();
         let present = plan_file::format(&self.check(layout, &targets)?);
+        let is_new =
+            |id: &Partition, broker: &i32| !layout.partitions[id].replicas.contains(broker);
+        if targets.iter().any(|(id, to)| to.iter().any(|broker| is_new(id, broker))) {
+            read_rooms(admin, layout).check(&targets)?;
+        }
         output.line(&format!("Current partition replica assignment\n\n{present}\n"))?;
         output.line("Save this to use as the --reassignment-json-file option during rollback")?;
         if self.throttle.or(self.replica_alter_log_dirs_throttle).is_some() {
@@ -176,7 +211,7 @@ impl Reassign {
             throttle::set_for_log_dirs(admin, layout, rate)?;
             output.line(&format!("The replica-alter-dir throttle limit was set to {rate} B/s"))?;
         }
-        moves::start(admin, &targets)?;
+        moves::start(admin, layout, &targets)?;
         let (plural, names) = (plural(targets.len()), list(targets.keys().map(name)));
         output.escaped_line(&format!(
             "Successfully started partition reassignment{plural} for {names}"
@@ -189,9 +224,11 @@ impl Reassign {
     fn verify(&self, session: &mut Session, file: &PlanFile) -> Outcome {
         let Session { layout, output, .. } = session;
         output.line("Status of partition reassignment:")?;
+        let mut missed = BTreeSet::new();
         for (id, to) in &file.assignment {
             let now = layout.partitions.get(id).map(|it| &it.replicas[..]).unwrap_or_default();
             let (partition, to) = (name(id), layout.nodes_of(to));
+            missed.extend((!layout.moving.contains_key(id) && now != to).then_some(id));
             output.escaped_line(&match layout.moving.contains_key(id) {
                 true => format!("Reassignment of partition {partition} is still in progress."),
                 false if now == to => {
@@ -209,6 +246,7 @@ impl Reassign {
         for (id, broker, path) in &file.directories {
             let (now, is_moving) = session.directory_of(id, *broker)?;
             is_over &= !is_moving;
+            missed.extend((!is_moving && now.as_ref() != Some(path)).then_some(id));
             let state = match is_moving {
                 true => "is still in progress",
                 false if now.as_ref() == Some(path) => "completed successfully",
@@ -219,7 +257,14 @@ impl Reassign {
                 .escaped_line(&format!("Reassignment of replica {}-{broker} {state}.", name(id)))?;
         }
         session.output.line("")?;
-        if is_over && !self.preserve_throttles { session.clear_throttles(file) } else { Ok(()) }
+        if is_over && !self.preserve_throttles {
+            session.clear_throttles(file)?;
+        }
+        if missed.is_empty() || self.kafka_defaults {
+            return Ok(());
+        }
+        let names = some_names(&Vec::from_iter(missed));
+        Err(Failure::line(format!("the move of {names} was cancelled, replaced or never started")))
     }
 
     fn cancel(&self, session: &mut Session, file: &PlanFile) -> Outcome {
@@ -246,6 +291,20 @@ impl Reassign {
         }
         if self.preserve_throttles { Ok(()) } else { session.clear_throttles(file) }
     }
+}
+
+/// A broker that does not answer must not keep an operator from moving replicas off it.
+fn read_rooms(admin: &mut Admin, layout: &Layout) -> Rooms {
+    let mut disks = BTreeMap::new();
+    for (id, node) in layout.nodes.iter().filter(|(_, node)| node.is_online) {
+        match Disks::read(admin, &node.listed_as) {
+            Ok(read) => drop(disks.insert(*id, read)),
+            Err(error) => millrace_engine::notice!(
+                "millrace: warning: the free space of broker {id} is not checked: {error}"
+            ),
+        }
+    }
+    Rooms::new(layout, &disks)
 }
 
 fn plural(count: usize) -> &'static str {

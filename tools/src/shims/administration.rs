@@ -398,6 +398,7 @@ const REASSIGN_PARTITIONS: Tool = Tool {
             ),
         ],
     ],
+    adds: &["--kafka-defaults"],
     ..PLAIN
 };
 

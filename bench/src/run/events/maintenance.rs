@@ -90,7 +90,7 @@ pub(super) fn reassignment(task: &Task<'_>, stored: &[Stored]) -> Step<Work> {
         let replicas = [free].into_iter().chain(it.replicas.iter().skip(1)).copied().collect();
         moves.insert((task.topic.clone(), it.partition), Some(replicas));
     }
-    if let Some(refusal) = admin.reassign(&moves)?.into_values().next() {
+    if let Some(refusal) = admin.reassign_without_resizing(&moves)?.into_values().next() {
         return Err(refusal.into());
     }
     let has_moved = |it: &&PartitionInfo| {

@@ -27,7 +27,7 @@ inline 'cluster balance --by bytes'
 printed 'PLANNED-SIZE'
 
 run 'plan.json'
-eventually prints 'Partition: 0.*Replicas: 3,2\s' millrace topics describe --topic orders
+eventually prints 'Partition: 0.*Replicas: 3,2,1\s' millrace topics describe --topic orders
 
 inline 'millrace cluster drain --broker 2'
 millrace cluster drain --broker 2 --undo
