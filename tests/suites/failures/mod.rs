@@ -6,6 +6,7 @@ mod cluster_damage;
 mod cluster_mistakes;
 mod cluster_outages;
 mod cluster_recovery;
+mod free_space;
 mod full_disk;
 mod full_disk_errors;
 mod full_file_systems;
