@@ -3,7 +3,7 @@
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use crate::{Result, without_mark};
+use crate::{Result, number::Number, without_mark};
 
 /// The only key of an object that stands for a number which a `Value` cannot hold exactly.
 const NUMBER: &str = "\0number";
@@ -54,18 +54,71 @@ pub(crate) fn minify(text: &str) -> String {
     tokens(text).collect()
 }
 
-/// As [`parse`], but [`number_text`] gives each number as it was written.
-pub(crate) fn parse_exactly(text: &str) -> Result<Value> {
+/// Parses `text` after `replace` has rewritten each of its numbers.
+fn parse_replacing<'a>(
+    text: &'a str,
+    mut replace: impl FnMut(&'a str) -> Result<String>,
+) -> Result<Value> {
     check(text)?;
-    let mut marked = String::with_capacity(text.len());
+    let mut replaced = String::with_capacity(text.len());
     for token in tokens(text) {
-        let is_number = token.starts_with(|it: char| it == '-' || it.is_ascii_digit());
-        match is_number && token.parse::<i64>().is_err() {
-            true => marked.extend(["{\"\\u0000number\":\"", token, "\"}"]),
-            false => marked.push_str(token),
+        match token.starts_with(|it: char| it == '-' || it.is_ascii_digit()) {
+            true => replaced.push_str(&replace(token)?),
+            false => replaced.push_str(token),
         }
     }
-    parse(&marked)
+    parse(&replaced)
+}
+
+/// A number as JSON that a `Value` holds exactly.
+fn marked(number: &str) -> String {
+    match number.parse::<i64>() {
+        Ok(_) => number.to_owned(),
+        Err(_) => format!("{{\"\\u0000number\":\"{number}\"}}"),
+    }
+}
+
+/// As [`parse`], but [`number_text`] gives each number as it was written.
+pub(crate) fn parse_exactly(text: &str) -> Result<Value> {
+    parse_replacing(text, |number| Ok(marked(number)))
+}
+
+/// As [`parse_exactly`], but equal numbers are equal values, however they are written.
+pub(crate) fn parse_for_comparison(text: &str) -> Result<Value> {
+    parse_replacing(text, |text| match Number::parse(text) {
+        Some(number) => Ok(marked(&number.to_string())),
+        None => Err(format!("the exponent of {text:.60} is out of range")),
+    })
+}
+
+/// The canonical text of a schema. `json` is its canonical form, whose numbers are rounded, so the
+/// exact numbers of its `text` follow, in the order of their keys.
+pub(crate) fn canonical(json: &Value, text: &str) -> Result<String> {
+    let mut numbers = Vec::new();
+    let indexes = parse_replacing(text, |number| {
+        numbers.push(number);
+        Ok((numbers.len() - 1).to_string())
+    })?;
+    let (mut canonical, mut pending) = (json.to_string(), vec![&indexes]);
+    while let Some(value) = pending.pop() {
+        pending.extend(children(value));
+        if let Some(text) = value.as_u64().and_then(|it| numbers.get(usize::try_from(it).ok()?)) {
+            let exact = Number::parse(text).map_or_else(|| (*text).to_owned(), |it| it.to_string());
+            canonical.extend([" ", &exact]);
+        }
+    }
+    Ok(canonical)
+}
+
+/// The values of an object or an array.
+pub(crate) fn children(value: &Value) -> impl Iterator<Item = &Value> {
+    let members = value.as_object().into_iter().flat_map(|it| it.values());
+    members.chain(value.as_array().into_iter().flatten())
+}
+
+/// `None` for a value that is no number.
+pub(crate) fn number(value: &Value) -> Option<Number> {
+    Number::parse(&number_text(value)?)
 }
 
 /// The digits of a number. `None` for any other value.

@@ -8,6 +8,7 @@ mod avro;
 mod invention;
 mod json_schema;
 mod json_text;
+mod number;
 mod protobuf;
 mod worker;
 

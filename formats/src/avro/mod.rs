@@ -26,7 +26,8 @@ pub(crate) fn identify(source: &Source) -> Result<Identity> {
             _ => {}
         }
     }
-    Ok(Identity::new(canonical.to_string(), json_text::minify(&source.text), &names))
+    let canonical = json_text::canonical(&canonical, &source.text)?;
+    Ok(Identity::new(canonical, json_text::minify(&source.text), &names))
 }
 
 pub(crate) fn validate(source: &Source) -> Result<()> {

@@ -9,9 +9,13 @@ use serde_json::Value;
 
 use super::{
     documents::{Documents, Node},
-    shape::{Shape, bound_of, item_of, prefix_of, types_of, values_of},
+    shape::{Shape, bound_of, item_of, prefix_of, size_of_keyword, types_of, values_of},
 };
-use crate::{PROBLEMS_MAX, Result, Source};
+use crate::{
+    PROBLEMS_MAX, Result, Source,
+    json_text::{children, number, number_text},
+    number::Number,
+};
 
 /// The keywords that limit a size, with the type that they are about.
 const SIZES: [(&str, &str); 6] = [
@@ -46,7 +50,7 @@ const OPEN: &str = "is constrained, but the data may have any value there, as it
 const UNEVALUATED: [&str; 2] = ["unevaluatedProperties", "unevaluatedItems"];
 
 pub(crate) fn compare(reader: &Source, writer: &Source) -> Result<Vec<String>> {
-    let (reader, writer) = (Documents::new(reader)?, Documents::new(writer)?);
+    let (reader, writer) = (Documents::exact(reader)?, Documents::exact(writer)?);
     Check::default().accepts(reader.root(), &Shape::of([writer.root()])?, "")
 }
 
@@ -89,8 +93,8 @@ fn is_same(one: Node<'_>, other: Node<'_>) -> bool {
             (left, right) if left == right => {}
             _ => return false,
         }
-        let children = super::children(one.value).zip(super::children(other.value));
-        pending.extend(children.map(|it| (one.at(it.0), other.at(it.1))));
+        let pairs = children(one.value).zip(children(other.value));
+        pending.extend(pairs.map(|it| (one.at(it.0), other.at(it.1))));
         if let (Ok(Some(left)), Ok(Some(right))) = (one.target(), other.target()) {
             pending.push((left, right));
         }
@@ -280,17 +284,15 @@ fn limits(reader: Node<'_>, writer: &Shape<'_>) -> Problems {
                 narrower(keyword);
             }
         }
-        let steps = writer.parts().iter().filter_map(|it| it.value["multipleOf"].as_f64());
-        let mut steps = steps.chain((!types.contains("number")).then_some(1.0));
-        if reader.value["multipleOf"]
-            .as_f64()
-            .is_some_and(|own| !steps.any(|it| (it / own).fract() == 0.0))
-        {
+        let steps = writer.parts().iter().filter_map(|it| number(&it.value["multipleOf"]));
+        let mut steps = steps.chain((!types.contains("number")).then(Number::one));
+        let own = number(&reader.value["multipleOf"]);
+        if own.is_some_and(|own| !steps.any(|it| it.is_multiple_of(&own))) {
             narrower("multipleOf");
         }
     }
     for (keyword, _) in SIZES.iter().filter(|it| types.contains(it.1)) {
-        let Some(own) = reader.value[keyword].as_f64() else { continue };
+        let Some(own) = size_of_keyword(reader, keyword) else { continue };
         let written = writer.limit(keyword);
         if if keyword.starts_with("min") { own > written } else { own < written } {
             narrower(keyword);
@@ -306,9 +308,8 @@ fn limits(reader: Node<'_>, writer: &Shape<'_>) -> Problems {
         (Some(_), None) => narrower("enum"),
         (Some(own), Some(written)) => {
             let missing = written.iter().find(|it| !own.contains(it));
-            problems.extend(
-                missing.map(|it| format!("does not allow the value {:.60}", it.to_string())),
-            );
+            let missing = missing.map(|it| number_text(it).unwrap_or_else(|| it.to_string()));
+            problems.extend(missing.map(|it| format!("does not allow the value {it:.60}")));
         }
     }
     problems.extend(

@@ -2,8 +2,10 @@
 
 use serde_json::Value;
 
-use super::children;
-use crate::{Result, Source, json_text};
+use crate::{
+    Result, Source,
+    json_text::{self, children},
+};
 
 /// The schema itself comes first, and has no name.
 #[derive(Clone)]
@@ -34,10 +36,19 @@ fn is_same_place(one: &str, other: &str) -> bool {
 
 impl Documents {
     pub(super) fn new(source: &Source) -> Result<Self> {
-        let mut all = vec![(String::new(), json_text::parse(&source.text)?)];
+        Self::parse(source, json_text::parse)
+    }
+
+    /// Their numbers keep all digits. Only [`json_text::number`] reads them.
+    pub(super) fn exact(source: &Source) -> Result<Self> {
+        Self::parse(source, json_text::parse_for_comparison)
+    }
+
+    fn parse(source: &Source, parse: fn(&str) -> Result<Value>) -> Result<Self> {
+        let mut all = vec![(String::new(), parse(&source.text)?)];
         // Of two references with one name, the direct one is the later.
         for import in source.imports.iter().rev() {
-            let json = json_text::parse(&import.text);
+            let json = parse(&import.text);
             let json = json.map_err(|why| format!("in the reference {}, {why}", import.name))?;
             all.push((import.name.clone(), json));
         }

@@ -6,10 +6,11 @@ mod documents;
 mod invent;
 mod shape;
 
-use serde_json::Value;
-
 pub(crate) use self::{codec::Codec, compare::compare};
-use crate::{Identity, Result, Source, json_text};
+use crate::{
+    Identity, Result, Source,
+    json_text::{self, children},
+};
 
 /// Only the spacing and the order of keys do not count.
 pub(crate) fn identify(source: &Source) -> Result<Identity> {
@@ -21,11 +22,6 @@ pub(crate) fn identify(source: &Source) -> Result<Identity> {
     }
     keys.sort_unstable();
     keys.dedup();
-    Ok(Identity::new(json.to_string(), json_text::minify(&source.text), &keys))
-}
-
-/// The values of an object or an array.
-fn children(value: &Value) -> impl Iterator<Item = &Value> {
-    let members = value.as_object().into_iter().flat_map(|it| it.values());
-    members.chain(value.as_array().into_iter().flatten())
+    let canonical = json_text::canonical(&json, &source.text)?;
+    Ok(Identity::new(canonical, json_text::minify(&source.text), &keys))
 }

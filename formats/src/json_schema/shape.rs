@@ -5,7 +5,11 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::documents::Node;
-use crate::Result;
+use crate::{
+    Result,
+    json_text::{number, number_text},
+    number::Number,
+};
 
 /// `number` stands for the numbers that are no integers.
 const TYPES: [&str; 7] = ["null", "boolean", "integer", "number", "string", "array", "object"];
@@ -14,7 +18,7 @@ pub(super) type Types = BTreeSet<&'static str>;
 
 /// A limit for numbers, and whether it is exclusive. An upper limit is negated, so that a higher
 /// one is always the stricter.
-pub(super) type Bound = (f64, bool);
+pub(super) type Bound = (Number, bool);
 
 /// The schemas that a value must all satisfy, with `$ref` and `allOf` followed.
 #[derive(Clone, Default)]
@@ -29,9 +33,10 @@ pub(super) struct Shape<'a> {
 
 fn type_of(value: &Value) -> &'static str {
     match value {
+        _ if number(value).is_some_and(|it| it.is_integer()) => "integer",
+        _ if number(value).is_some() => "number",
         Value::Null => "null",
         Value::Bool(_) => "boolean",
-        Value::Number(number) if number.as_f64().is_some_and(|it| it.fract() == 0.0) => "integer",
         Value::Number(_) => "number",
         Value::String(_) => "string",
         Value::Array(_) => "array",
@@ -59,16 +64,19 @@ pub(super) fn values_of<'a>(part: Node<'a>) -> Option<Vec<&'a Value>> {
 
 /// `keyword` is `minimum` or `maximum`. Draft 4 has a flag where later drafts have a number.
 pub(super) fn bound_of(part: Node<'_>, keyword: &str) -> Option<Bound> {
-    let (sign, exclusive) =
-        if keyword == "minimum" { (1.0, "exclusiveMinimum") } else { (-1.0, "exclusiveMaximum") };
-    let plain = part.value[keyword].as_f64().map(|it| (sign * it, part.value[exclusive] == true));
-    strictest(
-        [plain, part.value[exclusive].as_f64().map(|it| (sign * it, true))].into_iter().flatten(),
-    )
+    let exclusive = if keyword == "minimum" { "exclusiveMinimum" } else { "exclusiveMaximum" };
+    let plain = signed(&part.value[keyword], keyword).map(|it| (it, part.value[exclusive] == true));
+    plain.max(signed(&part.value[exclusive], keyword).map(|it| (it, true)))
 }
 
-fn strictest(bounds: impl Iterator<Item = Bound>) -> Option<Bound> {
-    bounds.reduce(|one, other| if other > one { other } else { one })
+/// The number `value` as a [`Bound`] for `keyword` has it.
+fn signed(value: &Value, keyword: &str) -> Option<Number> {
+    number(value).map(|it| if keyword == "minimum" { it } else { -it })
+}
+
+/// The value of a keyword such as `minLength`. No size that a record can have is rounded.
+pub(super) fn size_of_keyword(part: Node<'_>, keyword: &str) -> Option<f64> {
+    number_text(&part.value[keyword])?.parse().ok()
 }
 
 impl<'a> Shape<'a> {
@@ -155,12 +163,9 @@ impl<'a> Shape<'a> {
     }
 
     pub(super) fn bound(&self, keyword: &str) -> Option<Bound> {
-        let sign = if keyword == "minimum" { 1.0 } else { -1.0 };
-        let listed = self
-            .values()
-            .and_then(|it| it.iter().filter_map(|it| Some(sign * it.as_f64()?)).reduce(f64::min));
+        let listed = self.values().into_iter().flatten().filter_map(|it| signed(it, keyword)).min();
         let declared = self.parts.iter().filter_map(|it| bound_of(*it, keyword));
-        strictest(declared.chain(listed.map(|it| (it, false))))
+        declared.chain(listed.map(|it| (it, false))).max()
     }
 
     /// The limit that a keyword such as `minLength` or `maxItems` has in effect.
@@ -171,7 +176,7 @@ impl<'a> Shape<'a> {
         let length = |it: &&Value| Some(it.as_str()?.chars().count() as f64);
         let values = self.values().filter(|_| keyword.ends_with("Length"));
         let listed = values.and_then(|it| it.iter().filter_map(length).reduce(looser));
-        let declared = self.parts.iter().filter_map(|it| it.value[keyword].as_f64());
+        let declared = self.parts.iter().filter_map(|it| size_of_keyword(*it, keyword));
         declared.chain(listed).fold(if is_lower { 0.0 } else { f64::INFINITY }, stricter)
     }
 

@@ -6,6 +6,7 @@ mod clients;
 mod commands;
 mod limits;
 mod moves;
+mod numbers;
 mod races;
 
 use millrace_tests::{
