@@ -476,6 +476,12 @@ pub const PEER_HANDSHAKE_BYTES_MAX: usize = 64 << 10;
 /// How often a starting node looks whether it has the ACLs, to check its anonymous links again.
 pub(crate) const PEER_ACL_POLL: Duration = Duration::from_millis(50);
 
+/// How often a node checks that the user of a link with another node still has its access.
+pub(crate) const PEER_ACCESS_POLL: Duration = Duration::from_secs(1);
+
+/// How long a starting broker waits until the secret for unknown SCRAM users is stored, in ms.
+pub(crate) const DECOY_SECRET_WAIT_MS: i32 = 5_000;
+
 /// The pause before a node tries again to authenticate to another.
 pub const PEER_REFUSED_PAUSE: Duration = Duration::from_millis(500);
 

@@ -30,7 +30,7 @@ pub enum Users {
     /// Create a user or change a password, which is read from standard input by default
     #[command(visible_aliases = ["add", "create"])]
     Set(Set),
-    /// Delete a user's credentials; the user's ACLs and open connections stay
+    /// Delete a user's credentials and close its connections; its ACLs stay
     #[command(visible_alias = "remove")]
     Delete(Credentials),
 }

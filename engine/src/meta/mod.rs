@@ -57,7 +57,7 @@ pub use records::{
     partition::{NO_LEADER, PartitionState, Replicas},
     record::Directory,
     registration::{Endpoint, Registration},
-    scram::{CredentialChange, ScramCredential, ScramMechanism},
+    scram::{CredentialChange, DECOY_USER, ScramCredential, ScramMechanism},
 };
 pub(crate) use records::{
     levels::{CONTROLLER_RUN_LEVEL, MIRROR_LEVEL},

@@ -74,6 +74,7 @@ pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
     race(until_online(&shard, &plan), shard.stopped()).await;
     if shard.id().0 == 0 {
         race(Box::pin(shard.forget_lost_share_offsets()), shard.stopped()).await;
+        race(Box::pin(crate::handler::store_decoy_secrets(&broker)), shard.stopped()).await;
         start_accepting(&broker, &plan);
         if let Some(queue) = plan.schemas.clone() {
             let broker = broker.clone();

@@ -24,13 +24,15 @@ pub(crate) async fn run_with(connections: Rc<Connections>, each_round: impl FnMu
 async fn run_rounds(connections: &Connections, mut each_round: impl FnMut(u64)) {
     let shard = &connections.broker.shard;
     let idle_rounds = rounds_per_idle_sweep(connections.broker.settings.idle_timeout);
+    let mut scram_version = shard.image().scram_version();
     for round in 0_u128.. {
         let pause = shard.env().sleep(limits::SWEEP_INTERVAL);
         millrace_engine::io::race(shard.stopped(), pause).await;
         each_round(shard.env().monotonic_ns());
-        // Who holds nothing can only idle too long.
+        let swept_version = std::mem::replace(&mut scram_version, shard.image().scram_version());
+        // Who holds nothing can only idle too long, or lose its user.
         let all_idle = connections.holds_nothing() && !shard.is_stopping();
-        if !all_idle || round.is_multiple_of(idle_rounds) {
+        if !all_idle || swept_version != scram_version || round.is_multiple_of(idle_rounds) {
             sweep(connections);
         }
         if shard.is_stopping() && connections.count() == 0 {
@@ -55,10 +57,14 @@ pub(super) fn sweep(connections: &Connections) {
     let shard = &connections.broker.shard;
     let now_ns = shard.env().monotonic_ns();
     let stopping = shard.is_stopping();
+    let image = shard.image();
     for connection in connections.living() {
         if stopping {
             connection.nudge.fire();
             continue;
+        }
+        if connection.peer.expire_if_deleted(&image) {
+            connection.end();
         }
         connection.check_send_progress(now_ns);
         connection.check_read_speed(now_ns);

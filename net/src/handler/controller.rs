@@ -154,7 +154,8 @@ impl Controller {
         let mut body = Cursor::new(frame);
         let header = ApiHeader::parse(&mut body)?;
         let (key, version, cap_bytes) = (header.key, header.version, CONTROLLER_REQUEST_BYTES_MAX);
-        if !peer.admits(key, &self.env) {
+        let is_deleted = self.state.current().is_some_and(|it| peer.expire_if_deleted(&it));
+        if is_deleted || !peer.admits(key, &self.env) {
             return Ok(None);
         }
         // A request decodes to many times its size. Only one with a token needs to be long.
@@ -188,11 +189,13 @@ impl Controller {
     /// Takes one SASL message. The SCRAM users of the settings come before those of the metadata.
     pub(crate) async fn sasl_step(&self, peer: &Peer, message: Vec<u8>) -> sasl::Step {
         let (peers, image) = (self.state.peers.clone(), self.state.current());
+        let stored = image.clone();
         let users = move |user: &str, hash| {
             let of_node = peers.as_ref().and_then(|peers| peers.client_credential(user, hash));
-            of_node.or_else(|| stored_or_decoy(image.as_ref()?, user, hash))
+            of_node.or_else(|| stored_or_decoy(stored.as_ref()?, user, hash))
         };
-        sasl::step_with(&self.env, &self.logins, peer, message, users).await
+        let step = sasl::step_with(&self.env, &self.logins, peer, message, users).await;
+        step.inspect(|_| image.iter().for_each(|it| peer.login.note_credential(it)))
     }
 
     fn encode(&self, header: &ApiHeader<'_>, response: &impl Message) -> Option<Chain> {

@@ -39,7 +39,7 @@ pub use self::{
     table::ROWS,
 };
 pub(crate) use self::{
-    api::sasl::step as sasl_step,
+    api::{sasl::step as sasl_step, scram_credentials::store_decoy_secrets},
     controller::{Controller, ControllerState},
     shared::{
         disk_queues::DiskQueues,

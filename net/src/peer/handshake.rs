@@ -16,7 +16,7 @@ use super::{SecureNetwork, link::SecureLink};
 use crate::{
     limits::PEER_HANDSHAKE_BYTES_MAX,
     security::{
-        ANONYMOUS, NodeUsers, Ticket,
+        ANONYMOUS, LinkUser, NodeUsers, Ticket,
         sasl::{ClientExchange, Mechanism},
         scram::ScramCredential,
         tls::Session,
@@ -40,6 +40,9 @@ impl<T: Into<String>> From<T> for Failure {
     }
 }
 
+/// A link, and the other side's user unless that has only proven to know this node's.
+pub(super) type Opened = (SecureLink, Option<LinkUser>);
+
 pub(super) struct Handshaker<'a> {
     network: &'a SecureNetwork,
     stream: Stream,
@@ -49,6 +52,7 @@ pub(super) struct Handshaker<'a> {
     /// Decrypted bytes that no message has taken.
     unread: Vec<u8>,
     received_bytes: usize,
+    user: Option<LinkUser>,
 }
 
 impl<'a> Handshaker<'a> {
@@ -57,15 +61,23 @@ impl<'a> Handshaker<'a> {
         stream: Stream,
         ticket: Option<&'a Ticket>,
     ) -> Self {
-        Self { network, stream, ticket, tls: None, unread: Vec::new(), received_bytes: 0 }
+        Self {
+            network,
+            stream,
+            ticket,
+            tls: None,
+            unread: Vec::new(),
+            received_bytes: 0,
+            user: None,
+        }
     }
 
-    pub(super) async fn connect(mut self, host: String) -> Result<SecureLink, Failure> {
+    pub(super) async fn connect(mut self, host: String) -> Result<Opened, Failure> {
         let node = self.run_as_caller(host).await;
         self.finish(node)
     }
 
-    pub(super) async fn accept(mut self) -> Result<SecureLink, Failure> {
+    pub(super) async fn accept(mut self) -> Result<Opened, Failure> {
         let node = self.run_as_listener().await;
         self.finish(node)
     }
@@ -102,11 +114,12 @@ impl<'a> Handshaker<'a> {
         Ok(node)
     }
 
-    fn finish(mut self, node: Result<i32, Failure>) -> Result<SecureLink, Failure> {
+    fn finish(mut self, node: Result<i32, Failure>) -> Result<Opened, Failure> {
         if let Some(tls) = self.tls.as_mut().filter(|_| node.is_err()) {
             self.stream.send_last(&tls.close());
         }
-        Ok(SecureLink::new(self.stream, self.tls, self.network.pool.clone(), node?, &self.unread))
+        let pool = self.network.pool.clone();
+        Ok((SecureLink::new(self.stream, self.tls, pool, node?, &self.unread), self.user))
     }
 
     async fn introduce(&mut self) -> Result<(), Failure> {
@@ -126,7 +139,9 @@ impl<'a> Handshaker<'a> {
         }
         let certificate = security.tls().zip(self.tls.as_ref().and_then(Session::certificate));
         let user = certificate.map(|(context, der)| context.user(der)).transpose()?;
-        security.check_node(user.as_deref().unwrap_or(ANONYMOUS), node, self.stream.peer().ip())?;
+        let address = self.stream.peer().ip();
+        security.check_node(user.as_deref().unwrap_or(ANONYMOUS), node, address)?;
+        self.user = user.map(|it| LinkUser::new(&it, address, None));
         Ok(node)
     }
 
@@ -141,8 +156,12 @@ impl<'a> Handshaker<'a> {
         }
         let own = response.split_once(' ').filter(|_| security.has_return_logins());
         let (mechanism, user) = own.ok_or(OTHER_PROTOCOL)?;
-        security.authorize(user, self.stream.peer().ip())?;
-        let (salt, login) = users.return_login(users.mechanism(mechanism.as_bytes())?, user)?;
+        let address = self.stream.peer().ip();
+        security.authorize(user, address)?;
+        let mechanism = users.mechanism(mechanism.as_bytes())?;
+        let image = users.stored(mechanism);
+        self.user = Some(LinkUser::new(user, address, image.as_deref().zip(Some(mechanism))));
+        let (salt, login) = users.return_login(mechanism, user)?;
         self.send(&salt).await?;
         self.log_in(login).await
     }
@@ -190,16 +209,20 @@ impl<'a> Handshaker<'a> {
         loop {
             let (message, users, returned) =
                 (self.receive().await?, users.clone(), returned.clone());
+            let image = users.stored(mechanism).filter(|_| returned.is_none());
+            let stored = image.clone();
             let lookup = move |user: &str, _| match &returned {
                 Some(credential) => (user == users.own_user()).then(|| credential.clone()),
-                None => users.credential(mechanism, user),
+                None => users.credential_or_decoy(stored.as_deref(), mechanism, user),
             };
             let step;
             (step, login) = self.compute(move || (login.step(&message, &lookup), login)).await;
             let (response, identity) = step.map_err(|it| format!("node {node}: {}", it.reason))?;
             identity.as_ref().map_or(Ok(()), |it| security.check_node(&it.user, node, address))?;
             self.send(&response).await?;
-            if identity.is_some() {
+            if let Some(identity) = identity {
+                let stored = image.as_deref().zip(Some(mechanism));
+                self.user = Some(LinkUser::new(&identity.user, address, stored));
                 return Ok(node);
             }
         }

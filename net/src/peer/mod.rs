@@ -17,10 +17,10 @@ use millrace_engine::{
     limits::PEER_CONNECT_TIMEOUT,
 };
 
-use self::handshake::{Failure, Handshaker};
+use self::handshake::{Failure, Handshaker, Opened};
 use crate::{
     handler::LoginTurns,
-    limits::{PEER_ACL_POLL, PEER_REFUSED_PAUSE, UNAUTHENTICATED_PEERS_BYTES},
+    limits::{PEER_ACCESS_POLL, PEER_ACL_POLL, PEER_REFUSED_PAUSE, UNAUTHENTICATED_PEERS_BYTES},
     security::{ANONYMOUS, Admission, LinkSecurity, PeerSecurity, audit},
 };
 
@@ -76,11 +76,30 @@ impl SecureNetwork {
         let expired = async { refuse(ticket.expired(&self.env).await) };
         let handshake = Box::pin(Handshaker::new(self, stream, Some(&ticket)).accept());
         match race(handshake, expired).await? {
-            Ok(link) => return Some(Rc::new(link) as Rc<dyn Link>),
+            Ok(opened) => return Some(self.watched(opened)),
             Err(Failure::Refused(reason)) => refuse(&reason),
             Err(Failure::Silent | Failure::Closed) => {}
         }
         None
+    }
+
+    /// Returns the link, and closes it once its user has lost its access.
+    fn watched(&self, (link, user): Opened) -> Rc<dyn Link> {
+        let link: Rc<dyn Link> = Rc::new(link);
+        let Some(user) = user.filter(|it| self.security.can_revoke(it)) else { return link };
+        let (weak, security, env) = (Rc::downgrade(&link), self.security.clone(), self.env.clone());
+        self.env.spawn(async move {
+            loop {
+                env.sleep(PEER_ACCESS_POLL).await;
+                let Some(link) = weak.upgrade() else { return };
+                if let Err(why) = security.check_again(&user) {
+                    let why = format!("closing a link: {why}");
+                    audit::failed_login(security.name(), user.address(), Some(user.name()), &why);
+                    return link.close();
+                }
+            }
+        });
+        link
     }
 
     /// Closes an anonymous link if the ACLs deny it, once this node has them.
@@ -122,7 +141,7 @@ impl Network for SecureNetwork {
                 self.in_time(TcpNetwork::open(address, destination, Handshake::Secure)).await?;
             let (ip, host) = (stream.peer().ip(), self.security.host(address));
             let reason = match Handshaker::new(self, stream, None).connect(host).await {
-                Ok(link) => return Ok(Rc::new(link) as Rc<dyn Link>),
+                Ok(opened) => return Ok(self.watched(opened)),
                 Err(Failure::Silent) if self.security.allows_plaintext() => {
                     return self.in_time(TcpNetwork.connect(address, destination)).await;
                 }

@@ -48,7 +48,13 @@ impl ClientSecurity {
             pairs.into_iter().map(|(name, it)| (java_name(name), it)).collect();
         let name = settings.get("security.protocol").unwrap_or("PLAINTEXT");
         let protocol = name.parse().map_err(|why| format!("security.protocol: {why}"))?;
-        Self::load(protocol, "sasl.mechanism", &settings)
+        let this = Self::load(protocol, "sasl.mechanism", &settings)?;
+        if this.has_tls() && settings.get("ssl.crl.location").is_some() {
+            return Err("ssl.crl.location: revocation lists are not supported, so a revoked \
+                        certificate would be accepted; remove the setting"
+                .into());
+        }
+        Ok(this)
     }
 
     /// `mechanism_setting` is the setting that names the SASL mechanism.

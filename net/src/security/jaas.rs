@@ -9,8 +9,8 @@ use std::{collections::BTreeMap, iter::Peekable, str::Chars};
 
 use zeroize::Zeroizing;
 
-pub(super) use self::file::JaasFile;
 pub use self::file::client_entry;
+pub(super) use self::file::{JaasFile, property as java_property};
 use super::Result;
 
 /// One login module with its options.

@@ -13,7 +13,8 @@ use millrace_engine::{
 
 use super::{
     LatestImage, NodeUsers, Result, Settings,
-    sasl::{Authenticator, Mechanism},
+    sasl::{Authenticator, DELETED_USER, Mechanism},
+    scram::UsedCredential,
     tls::{self, ClientAuth, Role},
 };
 
@@ -27,6 +28,32 @@ pub(crate) const ANONYMOUS: &str = "ANONYMOUS";
 pub(super) enum Purpose {
     Controller,
     InterBroker,
+}
+
+/// The user that the other side of a link has proven to be.
+pub(crate) struct LinkUser {
+    name: String,
+    address: IpAddr,
+    credential: Option<UsedCredential>,
+}
+
+impl LinkUser {
+    /// `stored` is the metadata that a login was checked against, with the login's mechanism.
+    pub(crate) fn new(name: &str, address: IpAddr, stored: Option<(&Image, Mechanism)>) -> Self {
+        let credential = match stored {
+            Some((image, Mechanism::Scram(hash))) => UsedCredential::of(image, name, hash),
+            _ => None,
+        };
+        Self { name: name.to_owned(), address, credential }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(crate) fn address(&self) -> IpAddr {
+        self.address
+    }
 }
 
 pub(crate) struct LinkSecurity {
@@ -70,6 +97,9 @@ impl LinkSecurity {
         if names_nodes && users.is_none() && auth != ClientAuth::Required {
             auth = ClientAuth::Required;
             tls = Some(load_tls(auth)?);
+        }
+        if tls.is_some() {
+            tls::refuse_revocation_checks(config.java_options())?;
         }
         if let Some(users) = &mut users {
             add_users(users, (purpose, names_nodes), settings, metadata)?;
@@ -187,6 +217,22 @@ impl LinkSecurity {
                 "the user {user} lacks ClusterAction; if it is a node's, add it to super.users"
             )),
         }
+    }
+
+    /// Whether a change of the metadata can take its access from `user`. Anonymous links stay, or
+    /// the cluster's first ACL could break the quorum that must delete it.
+    pub(crate) fn can_revoke(&self, user: &LinkUser) -> bool {
+        let needs_acl = !self.names_nodes && self.config.security.authorizer.is_some();
+        user.credential.is_some() || needs_acl && user.name != ANONYMOUS
+    }
+
+    /// Fails if the user of an open link has been deleted, or has lost ClusterAction.
+    pub(crate) fn check_again(&self, user: &LinkUser) -> Result<()> {
+        let Some(image) = self.metadata.get() else { return Ok(()) };
+        if user.credential.is_some_and(|it| it.is_deleted(&image, &user.name)) {
+            return Err(DELETED_USER.into());
+        }
+        if self.names_nodes { Ok(()) } else { self.authorize(&user.name, user.address) }
     }
 
     /// Whether anonymous nodes are admitted although this node has not caught up with the ACLs.

@@ -6,11 +6,12 @@ use std::{
     sync::Arc,
 };
 
-use millrace_engine::io::Clock;
+use millrace_engine::{io::Clock, meta::Image};
 
 use super::{
     ListenerSecurity,
     sasl::{Identity, Mechanism, Rejection, ServerExchange},
+    scram::UsedCredential,
 };
 use crate::wire::ApiId;
 
@@ -42,6 +43,7 @@ pub(crate) struct Login {
     user: OnceCell<String>,
     mechanism: OnceCell<Mechanism>,
     exchange: RefCell<Option<ServerExchange>>,
+    credential: Cell<Option<UsedCredential>>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -85,6 +87,7 @@ impl Login {
             user: self.user.clone(),
             mechanism: self.mechanism.clone(),
             exchange: RefCell::default(),
+            credential: self.credential.clone(),
         })
     }
 
@@ -144,6 +147,25 @@ impl Login {
     /// Reads the clock only if the session has an end.
     pub(crate) fn has_expired(&self, clock: &impl Clock) -> bool {
         self.expiry_ns().is_some_and(|expiry_ns| expiry_ns <= clock.monotonic_ns())
+    }
+
+    /// Ties a session that has just begun to its user's credential in `image`, if it has one.
+    pub(crate) fn note_credential(&self, image: &Image) {
+        if let (Stage::Authenticated { .. }, Some(Mechanism::Scram(hash))) =
+            (self.stage.get(), self.mechanism.get())
+        {
+            self.credential.set(UsedCredential::of(image, self.user(), *hash));
+        }
+    }
+
+    /// Lets the session expire if its credential has been deleted. Returns whether it did so now.
+    pub(crate) fn expire_if_deleted(&self, image: &Image) -> bool {
+        let is_deleted = self.credential.get().is_some_and(|it| it.is_deleted(image, self.user()));
+        if is_deleted {
+            self.credential.set(None);
+            self.stage.set(Stage::Authenticated { expiry_ns: 0 });
+        }
+        is_deleted
     }
 
     /// Begins a login or a re-authentication.

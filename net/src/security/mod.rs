@@ -42,7 +42,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub(crate) use self::{
     admission::{Admission, Ticket},
-    link::{ANONYMOUS, LinkSecurity},
+    link::{ANONYMOUS, LinkSecurity, LinkUser},
     listener::ListenerSecurity,
     login::{HandshakeError, Login},
     metadata::LatestImage,

@@ -68,6 +68,9 @@ impl NodeSecurity {
         let placed = |why| format!("listener {name} ({}): {why}", protocol.name());
         let settings = self.settings(name, protocol);
         let listener = ListenerSecurity::load(name, protocol, &settings).map_err(placed)?;
+        if tls::ClientAuth::of(&settings) != tls::ClientAuth::None {
+            tls::refuse_revocation_checks(self.config.java_options()).map_err(placed)?;
+        }
         listener.tls().map_or(Ok(()), |tls| self.reloader.watch(Some(name), tls.clone()))?;
         if protocol == SecurityProtocol::SaslSsl && !settings.has("ssl.client.auth") {
             warn_about_general_client_auth(&self.config, name);

@@ -6,6 +6,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
+use millrace_engine::meta::Image;
 use zeroize::Zeroizing;
 
 use super::{
@@ -111,11 +112,36 @@ impl NodeUsers {
         })
     }
 
+    /// The metadata, if its users count for `mechanism`.
+    pub(crate) fn stored(&self, mechanism: Mechanism) -> Option<Arc<Image>> {
+        self.metadata.get().filter(|_| mechanism != Mechanism::Plain)
+    }
+
     pub(crate) fn credential(&self, mechanism: Mechanism, user: &str) -> Option<ScramCredential> {
+        self.credential_in(self.stored(mechanism).as_deref(), mechanism, user)
+    }
+
+    fn credential_in(
+        &self,
+        image: Option<&Image>,
+        mechanism: Mechanism,
+        user: &str,
+    ) -> Option<ScramCredential> {
         let (_, listed) = self.accepted.iter().find(|(it, _)| *it == mechanism)?;
-        let image = self.metadata.get().filter(|_| mechanism != Mechanism::Plain);
-        let stored = image.as_ref().and_then(|it| it.scram_credential(user, hash(mechanism)));
+        let stored = image.and_then(|it| it.scram_credential(user, hash(mechanism)));
         stored.or(listed.get(user)).cloned()
+    }
+
+    /// For a login that is checked against `image`. An unknown user gets the same salt as on a
+    /// client listener.
+    pub(crate) fn credential_or_decoy(
+        &self,
+        image: Option<&Image>,
+        mechanism: Mechanism,
+        user: &str,
+    ) -> Option<ScramCredential> {
+        let known = self.credential_in(image, mechanism, user);
+        known.or_else(|| scram::stored_or_decoy(image?, user, hash(mechanism)))
     }
 
     /// A controller's login to a broker, which may know no user but its own. The password is the

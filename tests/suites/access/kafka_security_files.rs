@@ -220,10 +220,19 @@ fn scram_users_from_the_format_command_replicate_only_with_cluster_action() {
     cluster.reassign("orders", 0, Some(&[1, 2, 3]));
     wait_for_log(cluster.node(1), "listener=INTERNAL reason=\"the user third lacks ClusterAction");
     assert_eq!(cluster.node(3).stored("orders-0").filter(|it| !it.is_empty()), None);
-    let allow = "acls add --allow-principal User:third --operation ClusterAction --cluster";
-    let line = format!("{allow} --bootstrap-server {}", cluster.bootstrap());
-    assert!(command::run(&line.split(' ').collect::<Vec<_>>(), "").status.success());
+    let bootstrap = cluster.bootstrap();
+    let run = |line: &str| {
+        let output = command::run(&Vec::from_iter(line.split(' ').chain(["-b", &bootstrap])), "");
+        assert!(output.status.success(), "{output:?}");
+    };
+    let acl = "--allow-principal User:third --operation ClusterAction --cluster";
+    run(&format!("acls add {acl}"));
     cluster.wait_for_isr("orders", &[1, 2, 3]);
+
+    run(&format!("acls remove --force {acl}"));
+    wait_for_log(cluster.node(1), "closing a link: the user third lacks ClusterAction");
+    run("users delete --user second");
+    wait_for_log(cluster.node(1), "closing a link: the session ends, because its SCRAM user");
 }
 
 #[test]

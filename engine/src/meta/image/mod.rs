@@ -4,6 +4,7 @@
 //! image per change is cheap, because images share their topics and most of their indexes.
 
 mod changes;
+mod credentials;
 pub(super) mod ignored_settings;
 mod limit_use;
 mod records;
@@ -22,7 +23,6 @@ use super::records::{
     partition::PartitionState,
     record::Directory,
     registration::{ControllerRun, Registration},
-    scram::{CredentialChange, ScramCredential, ScramMechanism},
 };
 use crate::{
     acl::{Access, Acls},
@@ -62,9 +62,6 @@ impl Topic {
 /// The settings that were changed of each broker, and with `None` of all.
 pub(super) type BrokerOverrides = BTreeMap<Option<NodeId>, Overrides>;
 
-/// The SCRAM credentials of each mechanism, by user.
-type Credentials = BTreeMap<ScramMechanism, Sorted<Arc<str>, Arc<ScramCredential>>>;
-
 /// The cluster at one point of the metadata log.
 #[derive(Clone)]
 pub struct Image {
@@ -79,7 +76,7 @@ pub struct Image {
     brokers: Arc<BTreeMap<NodeId, Registration>>,
     quotas: Arc<Quotas>,
     acls: Arc<Acls>,
-    credentials: Arc<Credentials>,
+    credentials: Arc<credentials::Credentials>,
     features: Levels,
     partitions: usize,
     config: Arc<BrokerConfig>,
@@ -338,35 +335,6 @@ impl Image {
     #[must_use]
     pub fn access<'a>(&'a self, user: &'a str, address: IpAddr) -> Access<'a> {
         Access::new(&self.acls, self.config.security.authorizer.as_ref(), user, address)
-    }
-
-    /// The credential of `user` for one mechanism.
-    #[must_use]
-    pub fn scram_credential(
-        &self,
-        user: &str,
-        mechanism: ScramMechanism,
-    ) -> Option<&ScramCredential> {
-        self.credentials.get(&mechanism)?.get(user).map(|credential| &**credential)
-    }
-
-    /// All credentials with their users.
-    pub fn scram_credentials(
-        &self,
-    ) -> impl Iterator<Item = (&str, ScramMechanism, &ScramCredential)> {
-        self.credentials.iter().flat_map(|(mechanism, users)| {
-            users.iter().map(|(user, credential)| (&**user, *mechanism, &**credential))
-        })
-    }
-
-    pub(super) fn set_credential(&mut self, change: &CredentialChange) {
-        let users = Arc::make_mut(&mut self.credentials).entry(change.mechanism).or_default();
-        match &change.credential {
-            Some(credential) => {
-                users.insert(Arc::from(&*change.user), Arc::new(credential.clone()))
-            }
-            None => drop(users.remove(&*change.user)),
-        }
     }
 
     /// The level of a feature of the cluster.

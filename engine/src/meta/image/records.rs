@@ -25,7 +25,7 @@ impl Image {
             records.insert(1, MetaRecord::ProtocolLevel(self.protocol_level()));
         }
         records.extend(self.acls().matching(&Filter::default()).map(MetaRecord::AclCreated));
-        records.extend(self.scram_credentials().map(|(user, mechanism, credential)| {
+        records.extend(self.stored_credentials().map(|(user, mechanism, credential)| {
             let (user, credential) = (user.to_owned(), Some(credential.clone()));
             MetaRecord::CredentialChanged(CredentialChange { user, mechanism, credential })
         }));

@@ -50,6 +50,7 @@ impl State {
         let image = self.image();
         let mut after = Self::replicated(self.started_with(), image.cluster_id(), image.node_id());
         after.tolerating_conflicts(|state| state.load(records, version))?;
+        after.inherit_scram_generations(image);
         Ok(after)
     }
 }

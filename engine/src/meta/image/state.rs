@@ -322,6 +322,10 @@ impl State {
         change(self.image.acls_mut(), acl).then_some(()).ok_or_else(repeated)
     }
 
+    pub(super) fn inherit_scram_generations(&mut self, before: &Image) {
+        self.image.inherit_scram_generations(before);
+    }
+
     fn set_credential(&mut self, change: &CredentialChange) -> Result<()> {
         self.image.set_credential(change);
         Ok(())

@@ -148,7 +148,7 @@ impl State {
             }
             MetaRecord::AclCreated(acl) => (!image.acls().contains(acl)).then(|| record.clone()),
             MetaRecord::CredentialChanged(change) => {
-                let is_new = image.scram_credential(&change.user, change.mechanism).is_none();
+                let is_new = image.stored_credential(&change.user, change.mechanism).is_none();
                 is_new.then(|| record.clone())
             }
             MetaRecord::GroupConfigChanged { .. }

@@ -15,7 +15,11 @@ use crate::{
     },
     meta::{
         image::{Image, state::State},
-        records::{record::MetaRecord, replicated::encode_records, scram::CredentialChange},
+        records::{
+            record::MetaRecord,
+            replicated::encode_records,
+            scram::{CredentialChange, DECOY_USER},
+        },
     },
 };
 
@@ -70,9 +74,11 @@ impl State {
         let (mut after, mut records, mut existed) = (self.image().clone(), Vec::new(), Vec::new());
         for change in changes {
             change.check().map_err(Refusal::InvalidRequest)?;
-            let before = after.scram_credential(&change.user, change.mechanism);
+            let before = after.stored_credential(&change.user, change.mechanism);
             existed.push(before.is_some());
-            if before != change.credential.as_ref() {
+            // Several brokers may propose a decoy secret at once. The first one stays.
+            let is_fixed = change.user == DECOY_USER && before.is_some();
+            if !is_fixed && before != change.credential.as_ref() {
                 after.set_credential(change);
                 records.push(MetaRecord::CredentialChanged(change.clone()));
             }

@@ -5,6 +5,10 @@ use std::{fmt, ops::RangeInclusive};
 use super::decoder::{Decoder, put_bytes, put_text};
 use crate::limits::{SCRAM_FIELD_BYTES_MAX, SCRAM_USER_BYTES_MAX};
 
+/// The name under which the metadata keeps the secret for the salts of unknown users. It is stored
+/// as a credential, which every release reads, but no password matches its empty stored key.
+pub const DECOY_USER: &str = "<millrace-decoy>";
+
 /// The hash function of a SCRAM credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ScramMechanism {

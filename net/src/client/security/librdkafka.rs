@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// The settings that need no translation.
-const UNCHANGED: [&str; 11] = [
+const UNCHANGED: [&str; 10] = [
     PROTOCOL,
     "sasl.mechanism",
     "sasl.mechanisms",
@@ -17,7 +17,6 @@ const UNCHANGED: [&str; 11] = [
     "sasl.username",
     "ssl.ca.pem",
     "ssl.certificate.pem",
-    "ssl.crl.location",
     "ssl.curves.list",
     "ssl.key.password",
     "ssl.key.pem",

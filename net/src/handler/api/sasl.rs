@@ -74,8 +74,10 @@ pub(in crate::handler) fn response_to(step: Step) -> SaslAuthenticateResponse {
 /// Takes one SASL message.
 pub(crate) async fn step(broker: &Broker, peer: &Peer, message: Vec<u8>) -> Step {
     let image = broker.image();
-    let users = move |user: &str, hash| stored_or_decoy(&image, user, hash);
-    step_with(broker.shard.env(), &broker.logins, peer, message, users).await
+    let stored = image.clone();
+    let users = move |user: &str, hash| stored_or_decoy(&stored, user, hash);
+    let step = step_with(broker.shard.env(), &broker.logins, peer, message, users).await;
+    step.inspect(|_| peer.login.note_credential(&image))
 }
 
 /// As [`step`], where `users` finds the SCRAM credentials.

@@ -2,14 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millrace_engine::meta::{CredentialChange, Image, MetaCommand, Outcome, ScramMechanism};
+use millrace_engine::meta::{
+    CredentialChange, DECOY_USER, Image, MetaCommand, Outcome, ScramMechanism,
+};
 
 use crate::{
     handler::shared::{
-        Broker, Peer, duplicates::repeated, errors::code_of_refusal, filled,
-        metadata_commands::submit,
+        Broker, Peer,
+        duplicates::repeated,
+        errors::code_of_refusal,
+        filled,
+        metadata_commands::{Deadline, submit, submit_within},
     },
-    security::scram,
+    limits::DECOY_SECRET_WAIT_MS,
+    security::{sasl::RESERVED_USER, scram},
     wire::{
         ErrorCode,
         typed::{
@@ -83,8 +89,9 @@ pub(in crate::handler) async fn alter(
         let entry = changes.entry(user).and_modify(|change| *change = Err(named_twice()));
         entry.or_insert_with(|| change_of(user, mechanism, new));
     }
-    let command = MetaCommand::AlterCredentials(changes.values().flatten().cloned().collect());
-    let mut existed = match submit(broker, command).await {
+    let mut valid = Vec::from_iter(changes.values().flatten().cloned());
+    valid.extend(scram::missing_decoys(&broker.image(), &valid));
+    let mut existed = match submit(broker, MetaCommand::AlterCredentials(valid)).await {
         Ok(Outcome::CredentialsAltered(existed)) => Ok(existed.into_iter()),
         Ok(_) => Err((ErrorCode::UnknownServerError, StrBytes::default())),
         Err(refusal) => Err((code_of_refusal(&refusal), refusal.message().into())),
@@ -106,11 +113,24 @@ pub(in crate::handler) async fn alter(
     filled!(AlterUserScramCredentialsResponse { results: results.collect() })
 }
 
+/// Stores the decoy secrets for users that `storage format` or an older release has created. If
+/// that fails, the next startup or change of a credential does it.
+pub(crate) async fn store_decoy_secrets(broker: &Broker) {
+    let decoys = scram::missing_decoys(&broker.image(), &[]);
+    if !decoys.is_empty() {
+        let deadline = Deadline::after(broker, DECOY_SECRET_WAIT_MS);
+        let _ = submit_within(broker, MetaCommand::AlterCredentials(decoys), deadline).await;
+    }
+}
+
 fn change_of(
     user: &str,
     mechanism: i8,
     new: Option<&ScramCredentialUpsertion>,
 ) -> Result<CredentialChange, Refused> {
+    if user == DECOY_USER {
+        return Err((ErrorCode::UnacceptableCredential, RESERVED_USER.into()));
+    }
     let unknown = || (ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism.".into());
     let mechanism = ScramMechanism::from_code(mechanism).ok_or_else(unknown)?;
     let credential = new.map(|new| {

@@ -36,7 +36,7 @@ use super::{
 };
 use crate::{
     recorder::{LoadBoard, Recorder, Refusal},
-    security::{ListenerSecurity, Login, audit},
+    security::{ListenerSecurity, Login, audit, sasl::DELETED_USER},
     session::{
         Sessions,
         share::ShareSessions,
@@ -196,6 +196,15 @@ impl Peer {
     pub(crate) fn admits(&self, api: ApiId, clock: &impl Clock) -> bool {
         let admitted = self.login.admit(api, clock);
         admitted.map_err(|reason| self.audit_failure(Some(self.user()), reason)).is_ok()
+    }
+
+    /// Ends its SASL session if `image` has lost its user. The connection must then be closed.
+    pub(crate) fn expire_if_deleted(&self, image: &Image) -> bool {
+        let is_deleted = self.login.expire_if_deleted(image);
+        if is_deleted {
+            self.audit_failure(Some(self.user()), DELETED_USER);
+        }
+        is_deleted
     }
 
     /// Writes a failed login to the audit log.

@@ -115,7 +115,7 @@ impl JaasFile {
 }
 
 /// The value of the last `-DNAME=VALUE`. Kafka's scripts split the options at white space.
-fn property<'a>(options: &'a str, name: &str) -> Option<&'a str> {
+pub(in crate::security) fn property<'a>(options: &'a str, name: &str) -> Option<&'a str> {
     let value = |word: &'a str| word.strip_prefix("-D")?.strip_prefix(name)?.strip_prefix('=');
     options.split_whitespace().rev().find_map(value)
 }

@@ -102,6 +102,7 @@ impl Rejection {
 
 pub(crate) const WRONG_PASSWORD: &str = "Invalid username or password";
 pub(crate) const RESERVED_USER: &str = "This username is reserved";
+pub(crate) const DELETED_USER: &str = "the session ends, because its SCRAM user was deleted";
 const MALFORMED: &str = "The SASL message is malformed";
 const OTHER_AUTHORIZATION_ID: &str = "The authorization ID differs from the username";
 

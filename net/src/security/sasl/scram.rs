@@ -1,7 +1,5 @@
 //! The four messages of SCRAM (RFC 5802), without channel binding.
 
-use std::sync::LazyLock;
-
 use base64::{Engine, prelude::BASE64_STANDARD};
 use zeroize::Zeroizing;
 
@@ -97,8 +95,7 @@ fn credential_or_decoy(
     user: &str,
     lookup: Lookup<'_>,
 ) -> ScramCredential {
-    static SECRET: LazyLock<Vec<u8>> = LazyLock::new(scram::new_salt);
-    let salt = scram::sign(mechanism, &SECRET, user.as_bytes());
+    let salt = scram::sign(mechanism, &scram::PROCESS_SECRET, user.as_bytes());
     let salt = &salt[..scram::SALT_BYTES];
     let decoy = scram::credential(mechanism, &scram::new_salt(), salt, ITERATIONS_MIN);
     lookup(user, mechanism).unwrap_or(decoy)

@@ -26,6 +26,7 @@ pub(super) use self::{
 use super::{
     Result, Settings,
     certificate::Certificate,
+    jaas::java_property,
     keystore::{KEY_FILES, TRUST_FILES},
     lock,
     principal_rules::PrincipalRules,
@@ -138,6 +139,19 @@ impl Context {
         let user = self.rules.user(&Certificate::parse(certificate)?.subject())?;
         if user == LAG_USER { Err(RESERVED_USER.into()) } else { Ok(user) }
     }
+}
+
+/// Fails if Java's options ask for revoked certificates to be refused, as Kafka then does.
+pub(super) fn refuse_revocation_checks(java_options: &str) -> Result<()> {
+    const NAME: &str = "com.sun.net.ssl.checkRevocation";
+    if java_property(java_options, NAME).is_some_and(|it| it.eq_ignore_ascii_case("true")) {
+        return Err(format!(
+            "KAFKA_OPTS has -D{NAME}=true, but Millrace reads no revocation lists and would accept \
+             revoked certificates; deny their users with ACLs or replace their authority, and \
+             remove that option"
+        ));
+    }
+    Ok(())
 }
 
 fn fingerprint(settings: &Settings) -> u64 {

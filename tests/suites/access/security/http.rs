@@ -58,6 +58,10 @@ fn the_console_needs_a_login_and_the_metrics_a_user_who_may_describe_the_cluster
     });
     assert!(!page.contains("hunter2"));
     wait_for_log(rig.node(), "user=\"ops\" host=127.0.0.1 listener=METRICS");
+    rig.run("users delete --user ops", "").expect("deleted");
+    eventually("the remembered login ends", || {
+        get(&rig, "/console/topics", "ops:hunter2", "").starts_with("HTTP/1.1 401").then_some(())
+    });
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod moves;
 mod peers;
 mod rig;
 mod sasl;
+mod scram_users;
 mod sessions;
 mod startup;
 mod tls;

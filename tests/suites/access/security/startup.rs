@@ -71,3 +71,19 @@ fn open_listeners_on_public_addresses_and_readable_keys_are_warned_about() {
     wait_for_log(node, "accepts connections without authentication");
     wait_for_log(node, "takes passwords or tokens without TLS");
 }
+
+#[test]
+fn a_check_for_revoked_certificates_is_refused_and_not_dropped() {
+    let mut rig = Rig::configure("SSL", &[("ssl.client.auth", "required")]);
+    rig.node().launch_with(&["env", "KAFKA_OPTS=-Dcom.sun.net.ssl.checkRevocation=true"]);
+    let log = failed_start(rig.node());
+    assert!(log.contains("listener SECURE") && log.contains("no revocation lists"), "{log}");
+    rig.node().unset("ssl.client.auth");
+    rig.node().start();
+
+    let file = rig.node().data_dir().with_file_name("client.properties");
+    let settings = "security.protocol=SSL\nssl.crl.location=revoked.pem\n";
+    std::fs::write(&file, settings).expect("our own folder");
+    let refused = rig.run(&format!("topics list --command-config {}", file.display()), "");
+    assert!(refused.is_err_and(|it| it.contains("revocation lists are not supported")));
+}
