@@ -28,7 +28,7 @@ use super::{
     },
     dialog::{none_of, some_of},
     forecast,
-    inventory::{Inventory, require_support, tombstone_retentions},
+    inventory::{Inventory, leaderless, require_support, tombstone_retentions},
     machine::{
         cut_over::refuse_shared_ids,
         groups::{Rules, reconcile},
@@ -85,7 +85,11 @@ impl Check {
             scope: &self.scope,
             factor: None,
         };
-        let mut report = examine(&mut source, &mut target, &wanted)?;
+        // Other requests would wait for these partitions until they time out.
+        let mut report = Report::of_leaders((&mut source, &mut target), &names)?;
+        if report.problems.is_empty() {
+            report = examine(&mut source, &mut target, &wanted)?;
+        }
         if report.problems.is_empty() {
             report.add_copies(&mut target, &names)?;
             let has_schemas = names.iter().any(|it| it == SCHEMAS_TOPIC);
@@ -205,6 +209,7 @@ pub fn examine_return(
     let (mut report, partitions) = (Report::default(), partitions(source, names)?);
     report.add_permissions((source, target), names, scope)?;
     report.refuse_problems()?;
+    report.problems.extend(sync::lost_protection((source, target), scope, names)?);
     report.add_groups((side, source, target), (names, &partitions, scope), true)?;
     report.add_users(source, target)?;
     report.add_fence(source, names, &partitions)?;
@@ -237,6 +242,18 @@ pub struct Report {
 }
 
 impl Report {
+    /// A problem for each side on which a partition of `names` has no leader.
+    fn of_leaders((source, target): (&mut Admin, &mut Admin), names: &[String]) -> Result<Self> {
+        let names = Vec::from_iter(names.iter().map(String::as_str));
+        let mut problems = Vec::new();
+        for (side, admin) in [("source", source), ("target", target)] {
+            let unled = leaderless(&admin.fresh_metadata(None)?, &names);
+            let line = none_of("these partitions have no leader", unled).err();
+            problems.extend(line.map(|it| format!("{side}: {it}; start their brokers")));
+        }
+        Ok(Self { problems, ..Self::default() })
+    }
+
     /// Fails if something prevents the move.
     pub fn refuse_problems(&self) -> Outcome {
         if self.problems.is_empty() { Ok(()) } else { Err(Failure::line(self.problems.join("; "))) }
@@ -434,16 +451,12 @@ impl Report {
 
     fn add_access(
         &mut self,
-        admins: (&mut Admin, &mut Admin),
+        (source, target): (&mut Admin, &mut Admin),
         names: &[&str],
         scope: &Scope,
     ) -> Result<()> {
-        let (lines, unprotected) = sync::withheld(admins, scope, names)?;
-        self.warnings.extend(lines);
-        let what = "the target has allow.everyone.if.no.acl.found=true, so these topics would lose \
-                    their ACLs and be open to everyone";
-        let advice = "add the first ACL of each there, or pass --skip-acls";
-        self.problems.extend(none_of(what, unprotected).err().map(|it| format!("{it}; {advice}")));
+        self.problems.extend(sync::lost_protection((source, target), scope, names)?);
+        self.warnings.extend(sync::withheld((source, target), scope, names)?);
         Ok(())
     }
 

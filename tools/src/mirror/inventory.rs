@@ -173,6 +173,14 @@ impl Inventory {
     }
 }
 
+/// The names of those partitions of `topics` that have no leader.
+pub fn leaderless(cluster: &Cluster, topics: &[&str]) -> Vec<String> {
+    let topics = topics.iter().filter_map(|it| cluster.topics.get(*it));
+    let partitions = topics.flat_map(|topic| topic.partitions.iter().map(|it| (&topic.name, it)));
+    let unled = partitions.filter(|it| !cluster.brokers.contains_key(&it.1.leader));
+    unled.map(|(topic, it)| format!("{topic}-{}", it.partition)).collect()
+}
+
 /// Whether the source's topic is not the one that was copied.
 pub fn is_recreated(theirs: &TopicInfo, ours: &MirroredTopic) -> bool {
     let ids =

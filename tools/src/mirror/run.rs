@@ -14,8 +14,10 @@ use super::{
     checkpoints::{Checkpoint, Key},
     copier::{Copier, Options},
     cut_over::fence,
+    dialog::{none_of, wait},
     inventory::Inventory,
     late_records,
+    machine::shown,
     selection::{NO_TOPIC, Selection, TopicFlags},
     sides::{SideFlags, Sides},
     sync::{Scope, Syncer},
@@ -31,6 +33,9 @@ use crate::{
 const TICK: Duration = Duration::from_millis(50);
 const SYNC_INTERVAL: Duration = Duration::from_secs(3);
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long `--exit-at-end` waits until the target has all selected partitions.
+const CREATION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a mirror that is told to stop tries to store its checkpoints.
 const LAST_SAVE: Duration = Duration::from_secs(3);
@@ -155,7 +160,7 @@ impl Follower {
             return Err(error.during("source").into());
         }
         let sync_target = sides.target.only_while_copying().quiet_admin()?;
-        let copier = Arc::new(Copier::start(sides, selection.clone(), options)?);
+        let copier = Arc::new(Copier::start(sides, selection.clone(), (options, &scope))?);
         let syncer = Syncer::new(scope, &sides.source);
         let (retries, late, lifted) = Default::default();
         Ok(Self { copier, source, target, sync_target, selection, syncer, retries, late, lifted })
@@ -173,6 +178,7 @@ impl Follower {
 
     /// Waits until the source's present offsets are copied, and returns a summary.
     fn finish(&mut self) -> Outcome<String> {
+        wait(CREATION_TIMEOUT, || Ok(none_of("the target to get", self.uncreated()?)))?;
         let partitions = self.copier.running().into_keys().collect();
         let mut starts = self.source.partition_ends(&partitions, End::Start)?;
         let ends = self.source.partition_ends(&partitions, End::HighWatermark)?;
@@ -198,12 +204,26 @@ impl Follower {
         self.report_late_records()?;
         self.check_selection()?;
         match self.copier.stopped().len() + self.late.len() {
+            0 if self.syncer.misses_groups() => {
+                Err(Failure::line("the records are copied, but not the offsets of all groups"))
+            }
             0 => Ok(format!("Copied {} to the end.", counted(ends.len(), "partition"))),
             count => Err(Failure::line(format!(
                 "{} could not be copied to the end",
                 counted(count, "partition")
             ))),
         }
+    }
+
+    /// The selected partitions that the copier neither copies nor has given up.
+    fn uncreated(&mut self) -> Outcome<Vec<String>> {
+        let inventory = Inventory::of(&mut self.source, &mut self.target)?;
+        let mut topics = inventory.topics(&self.selection);
+        topics.retain(|_, it| it.copy().is_none_or(|it| it.mirror.state == MirrorState::Copying));
+        let (running, stopped) = (self.copier.running(), self.copier.stopped());
+        let keys = topics.keys().flat_map(|name| inventory.keys(name));
+        let new = keys.filter(|key| !running.contains_key(key) && !stopped.contains_key(key));
+        Ok(new.map(|key| shown(&key)).collect())
     }
 
     fn sync_or_report(&mut self) {

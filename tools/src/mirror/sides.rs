@@ -134,6 +134,12 @@ impl Side {
         Ok(admin)
     }
 
+    /// Whether a broker responds, if only to refuse the login.
+    pub fn responds(&self) -> bool {
+        let admin = Admin::connect_secured(self.config.clone(), &self.security);
+        admin.err().is_none_or(|it| it.is_authentication_failure())
+    }
+
     /// Connects an admin client that prints nothing.
     pub fn quiet_admin(&self) -> Outcome<Admin> {
         let admin = Admin::connect_secured(self.config.clone(), &self.security);

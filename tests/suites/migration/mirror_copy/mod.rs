@@ -2,6 +2,7 @@
 
 mod commands;
 mod divergence;
+mod expired_keys;
 mod faults;
 mod logs;
 mod old_formats;

@@ -1,9 +1,11 @@
 //! `mirror check`, `mirror cut-over` and `mirror back`, and what is copied beside the records.
 
 mod changes;
+mod exposure;
 mod forced;
 pub mod groups;
 mod kafka;
+mod outages;
 mod planned;
 mod products;
 mod queues;

@@ -128,12 +128,21 @@ fn acls_and_quotas_follow_the_source_and_lock_nobody_out() {
 fn a_target_that_allows_everyone_gets_no_first_acl() {
     let sides = Secured::start(&[("allow.everyone.if.no.acl.found", "true")]);
     sides.allow_on_source();
-    let said = sides.exits(0, "run --exit-at-end --topic orders");
+    let said = sides.exits(1, "run --exit-at-end --topic orders");
     assert_has(&said, &["allow.everyone.if.no.acl.found"]);
     assert!(!sides.root.new.tool("acls list", "").contains("alice"));
     let refused = sides.exits(1, "cut-over --yes --topic orders");
     assert_has(&refused, &["open to everyone: orders", "--skip-acls"]);
     sides.exits(0, "cut-over --yes --topic orders --skip-acls");
+}
+
+#[test]
+fn a_target_that_refuses_the_login_does_not_count_as_gone() {
+    let sides = Secured::start(&[]);
+    let (_, file) = sides.files.rsplit_once(' ').expect("the target's file");
+    let text = std::fs::read_to_string(file).expect("our own file");
+    std::fs::write(file, text.replace("hunter2", "wrong")).expect("our own file");
+    assert_has(&sides.exits(1, "cut-over --cancel --force --yes"), &["the target responds"]);
 }
 
 #[test]

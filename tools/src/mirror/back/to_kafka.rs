@@ -39,6 +39,7 @@ use crate::{
         },
         sides::Sides,
         sync::{
+            Exposure,
             settings::{SIZE_LIMIT, TopicSettings},
             topic_settings,
         },
@@ -72,6 +73,12 @@ pub fn run(mut pair: Pair, sides: &Sides, topics: &Topics, flags: &MoveFlags) ->
         return Ok(());
     }
     topics.show(&format!("Return from {} to {}", sides.target, sides.source));
+    if flags.scope.has_acls()
+        && let Some(exposure) = Exposure::read((&mut pair.target, &mut pair.source), false)?
+        && let Some(line) = exposure.of_move(&topics.names())
+    {
+        return Err(Failure::line(format!("with {} as the target: {line}", sides.source)));
+    }
     let names = topics.owned_names();
     let mut executor = Executor::new((pair, sides), &names, flags, &STEPS)?;
     let lines = plan::examine(&mut executor, &sides.target, &begun)?;

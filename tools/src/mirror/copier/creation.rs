@@ -26,6 +26,8 @@ pub struct Creation<'a> {
     pub target: &'a mut Admin,
     pub inventory: &'a Inventory,
     pub replication_factor: Option<i16>,
+    /// The topics that the target must not get.
+    pub exposed: &'a BTreeMap<String, String>,
 }
 
 impl Creation<'_> {
@@ -35,6 +37,7 @@ impl Creation<'_> {
         for (name, status) in self.inventory.topics(selection) {
             let count = self.inventory.source_partitions(name);
             match status {
+                _ if self.exposed.contains_key(name) => {}
                 TopicStatus::Absent(topic) if count > 0 => absent.push(topic),
                 TopicStatus::Mirrored(copy)
                     if copy.mirror.state == MirrorState::Copying && copy.partitions < count =>

@@ -33,7 +33,7 @@ use super::{
     inventory::require_support,
     selection::Selection,
     sides::Sides,
-    sync::cluster_id,
+    sync::{Scope, cluster_id},
 };
 use crate::{
     failure::{Failure, Outcome},
@@ -77,7 +77,11 @@ pub struct Copier(Arc<Context>);
 
 impl Copier {
     /// Creates the missing topics and partitions, and starts to copy.
-    pub fn start(sides: &Sides, selection: Selection, options: Options) -> Outcome<Self> {
+    pub fn start(
+        sides: &Sides,
+        selection: Selection,
+        (options, scope): (Options, &Scope),
+    ) -> Outcome<Self> {
         let (source, target) =
             (sides.source.with_short_timeouts(), sides.target.with_short_timeouts());
         let (mut admins, saver) =
@@ -87,8 +91,13 @@ impl Copier {
             Context::new(sides.clone(), cluster_id(&mut admins.0)?, Budget::new(options.rate));
         let context = Arc::new(context);
         let copier = Self(context.clone());
-        let mut router =
-            Router::new(context.clone(), admins, selection, options.replication_factor);
+        let mut router = Router::new(
+            context.clone(),
+            admins,
+            selection,
+            options.replication_factor,
+            scope.has_acls(),
+        );
         router.pass(options.retry_stopped)?;
         let named = |name: &str| thread::Builder::new().name(name.to_owned());
         named("mirror-router")

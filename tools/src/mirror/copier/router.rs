@@ -26,6 +26,7 @@ use crate::{
         checkpoints::Key,
         inventory::{Inventory, TopicStatus, other_cluster, tombstone_retentions},
         selection::Selection,
+        sync::Exposure,
     },
 };
 
@@ -48,6 +49,10 @@ pub struct Router {
     target: Admin,
     selection: Selection,
     replication_factor: Option<i16>,
+    /// Whether topics must keep the protection of their ACLs.
+    has_acls: bool,
+    /// The topics that would lose it, with the reasons.
+    exposed: BTreeMap<String, String>,
     /// For each topic, its `delete.retention.ms` on the source if it is compacted.
     tombstones: BTreeMap<String, Result<Option<i64>>>,
     /// False during an early pass for new leaders, which leaves out what can wait.
@@ -61,6 +66,7 @@ impl Router {
         (source, target): (Admin, Admin),
         selection: Selection,
         replication_factor: Option<i16>,
+        has_acls: bool,
     ) -> Self {
         let (tombstones, lanes) = Default::default();
         Self {
@@ -69,6 +75,8 @@ impl Router {
             target,
             selection,
             replication_factor,
+            has_acls,
+            exposed: BTreeMap::new(),
             tombstones,
             is_periodic: true,
             lanes,
@@ -111,10 +119,13 @@ impl Router {
                 self.context.retries.report("follow the topics that have returned", &error)
             }
         }
+        self.find_exposed(&inventory)?;
+        let exposed = &self.exposed;
         let (source, target, replication_factor) =
             (&mut self.source, &mut self.target, self.replication_factor);
-        let errors = Creation { source, target, inventory: &inventory, replication_factor }
-            .run(&self.selection);
+        let errors =
+            Creation { source, target, inventory: &inventory, replication_factor, exposed }
+                .run(&self.selection);
         if errors.is_some() {
             inventory = self.read_inventory()?;
         }
@@ -146,6 +157,27 @@ impl Router {
         }
         self.context.set_table(table);
         self.route(&inventory)
+    }
+
+    /// A copy can be read at once, so a topic is not copied while the target would not protect it.
+    fn find_exposed(&mut self, inventory: &Inventory) -> Result<()> {
+        let topics = inventory.topics(&self.selection);
+        let has_new = topics.values().any(|it| matches!(it, TopicStatus::Absent(_)));
+        if !self.has_acls || !(self.is_periodic || has_new) {
+            return Ok(());
+        }
+        let allows_everyone = inventory.mirrors().allows_everyone_without_acl;
+        let exposure = match Exposure::read((&mut self.source, &mut self.target), allows_everyone) {
+            Err(error) if error.is_retriable() => return Err(error),
+            exposure => exposure,
+        };
+        let reason = |name: &str| match &exposure {
+            Ok(exposure) => exposure.as_ref()?.of_topic(name),
+            Err(error) => Some(error.to_string()),
+        };
+        let exposed = topics.into_keys().filter_map(|it| Some((it.to_owned(), reason(it)?)));
+        self.exposed = exposed.collect_map();
+        Ok(())
     }
 
     /// Blocks all partitions and fails if another cluster responds at the source's address.
@@ -181,6 +213,7 @@ impl Router {
             let unreadable = unreadable.filter(|it| !it.is_retriable());
             let problem = status
                 .problem()
+                .or(self.exposed.get(name).cloned())
                 .or(unreadable.map(|it| format!("cannot read its settings on the source: {it}")));
             for key in inventory.keys(name) {
                 let exists = status.copy().is_some_and(|it| key.1 < it.partitions);

@@ -44,7 +44,7 @@ pub fn run(pair: &mut Pair, copies: &Topics, moved: &Topics, timeout: Duration) 
 
 /// Makes the read-only topics of a Millrace source writable, although the target is gone.
 pub fn without_target(sides: &Sides, selection: &Selection, is_confirmed: bool) -> Outcome {
-    if sides.target.with_timeout(PROBE_MS).quiet_admin().is_ok() {
+    if sides.target.with_timeout(PROBE_MS).responds() {
         return Err(Failure::line("the target responds; stop it, or use --cancel without --force"));
     }
     let mut source = sides.source.admin()?;

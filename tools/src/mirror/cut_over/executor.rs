@@ -172,12 +172,14 @@ impl Executor {
             Request::Sleep(time) => thread::sleep(*time),
             Request::Read(query) => self.read(*query, facts)?,
             Request::Compare(ranges) => {
-                let differences = verify::differences(&self.sides, ranges)?.into_iter();
+                let differences =
+                    verify::compare(&self.sides, ranges, &BTreeMap::new())?.differences.into_iter();
                 facts.differences = differences.map(|(key, it)| explained(&key, &it)).collect();
             }
             Request::StartCopier => {
                 let selection = Selection::of(&self.names);
-                self.copier = Some(Copier::start(&self.sides, selection, self.options)?);
+                self.copier =
+                    Some(Copier::start(&self.sides, selection, (self.options, &self.scope))?);
             }
             Request::StopCopier => self.copier = None,
             Request::CopySettings => {
@@ -186,6 +188,9 @@ impl Executor {
                     target,
                     &topics.partitions(),
                 )?;
+                // The ACLs may have changed since the plan.
+                let lost = sync::lost_protection((source, target), &self.scope, &topics.names())?;
+                lost.map_or(Ok(()), |line| Err(Failure::Line(line)))?;
             }
             Request::CopyGroupSettings(Role::Target, ids) => {
                 copy_group_settings(&self.sides.source, (source, target), ids)?;

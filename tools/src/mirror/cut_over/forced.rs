@@ -30,6 +30,7 @@ use crate::{
         sync::{
             Scope, cluster_id,
             groups::Survey,
+            lost_protection,
             notes::Notes,
             offsets::{self, Depth, Known},
         },
@@ -80,6 +81,10 @@ pub fn plan(
     restore_first_ends(&Notes::read(target, source_id(&topics)?)?, &topics, &mut ends);
     show_losses(target, &ends, theirs.as_ref())?;
     if let Some(source) = &mut source {
+        // A source that fails now does not hold up a forced cut-over.
+        if let Ok(Some(line)) = lost_protection((source, target), scope, &topics.names()) {
+            return Err(Failure::Line(line));
+        }
         list(lowered((source, target), (&topics, scope), &ends).1);
     }
     say(topics.streams_advice("New records may take the offsets of lost ones"));
@@ -103,6 +108,9 @@ fn probe(
     none_of("Never copied", names.iter().filter(|it| mirrored.get(it).is_none()))
         .unwrap_or_else(say);
     let ends = source_ends(&mut source, &mirrored.only(|_, it| is_copy(it)));
+    if let Err(failure) = &ends {
+        say(format!("The source still responds in part ({failure}). Stop its producers first."));
+    }
     Ok(ends.ok().map(|ends| (source, ends)))
 }
 

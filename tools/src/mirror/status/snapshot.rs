@@ -65,6 +65,8 @@ impl Row {
 pub struct Snapshot {
     pub rows: BTreeMap<Key, Row>,
     pub source_error: Option<String>,
+    /// Whether a broker of the source has responded.
+    is_source_up: bool,
 }
 
 impl Snapshot {
@@ -97,7 +99,11 @@ impl Snapshot {
         });
         facts.has_source = read.is_ok();
         let rows = all.iter().map(|key| (key.clone(), facts.row(key, &topics[&*key.0])));
-        Ok(Self { rows: rows.collect_map(), source_error: read.err().map(|it| it.to_string()) })
+        Ok(Self {
+            rows: rows.collect_map(),
+            source_error: read.err().map(|it| it.to_string()),
+            is_source_up: inventory.source().is_some(),
+        })
     }
 
     pub fn problems(&self) -> BTreeMap<Key, String> {
@@ -107,10 +113,12 @@ impl Snapshot {
             .collect_map()
     }
 
-    /// Whether the source does not respond although a topic still depends on it.
+    /// Whether the source cannot be read, although a topic still depends on it, or it is up and may
+    /// have records after the cut-over.
     pub fn misses_source(&self) -> bool {
         self.source_error.is_some()
-            && self.rows.values().any(|it| it.state != MirrorState::Open.name())
+            && (self.is_source_up
+                || self.rows.values().any(|it| it.state != MirrorState::Open.name()))
     }
 }
 

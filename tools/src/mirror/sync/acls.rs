@@ -26,6 +26,8 @@ const ACLS_PER_REQUEST: usize = 500;
 pub struct Changes {
     added: Vec<Acl>,
     removed: Vec<Acl>,
+    /// The denials that are not copied, although the target allows what they deny.
+    lost: Vec<Acl>,
 }
 
 impl Changes {
@@ -80,7 +82,19 @@ impl Changes {
             }
         }
         changes.removed.lean_sort_by_key(|acl| acl.entry.permission == PermissionType::Deny);
+        let grants = || ours.iter().filter(|it| !changes.removed.contains(it));
+        denials.retain(|denial| grants().any(|it| overrides(denial, it)));
+        changes.lost = denials.into_iter().cloned().collect();
         Ok(changes)
+    }
+
+    /// Why `topics` must not move, if a user that the source denies would get access.
+    pub fn lost_denials(&self, topics: &[&str]) -> Option<String> {
+        let is_concerned =
+            |acl: &&Acl| is_for_clients(acl) || topics.iter().any(|it| applies_to(acl, it));
+        let lost = self.lost.iter().filter(is_concerned).map(|it| format!("'{}'", shown(it)));
+        let line = none_of("the target allows what these ACLs of the source deny", lost).err()?;
+        Some(format!("{line}; add them there, or pass --skip-acls"))
     }
 
     /// Changes the target. A copied ACL has its note for as long as it exists.
@@ -113,18 +127,12 @@ pub fn closed_topics(
     Ok(none_of("no ACL allows Write, so only the target's super.users can produce", closed).err())
 }
 
-/// Those `topics` that an ACL protects on the source, and none on the target.
-pub fn unprotected_topics(
-    (source, target): (&mut Admin, &mut Admin),
-    topics: &[&str],
-) -> Result<Vec<String>> {
-    let Some((ours, theirs)) = list(target)?.zip(list(source)?) else { return Ok(Vec::new()) };
-    let has_acl = |acls: &BTreeSet<Acl>, topic: &str| acls.iter().any(|it| applies_to(it, topic));
-    let open = topics.iter().filter(|it| has_acl(&theirs, it) && !has_acl(&ours, it));
-    Ok(open.map(|it| (*it).to_owned()).collect())
+/// Whether `acl` is about groups or transactional IDs, which any moved client may use.
+pub(super) fn is_for_clients(acl: &Acl) -> bool {
+    matches!(acl.kind, ResourceType::Group | ResourceType::TransactionalId)
 }
 
-fn applies_to(acl: &Acl, topic: &str) -> bool {
+pub(super) fn applies_to(acl: &Acl, topic: &str) -> bool {
     acl.kind == ResourceType::Topic
         && match acl.pattern {
             PatternType::Prefixed => topic.starts_with(&*acl.name),
@@ -133,11 +141,16 @@ fn applies_to(acl: &Acl, topic: &str) -> bool {
 }
 
 /// All ACLs, or `None` without an authorizer.
-fn list(admin: &mut Admin) -> Result<Option<BTreeSet<Acl>>> {
+pub(super) fn list(admin: &mut Admin) -> Result<Option<BTreeSet<Acl>>> {
+    matching(admin, &Filter::default())
+}
+
+/// As [`list`], for those that `filter` selects.
+pub(super) fn matching(admin: &mut Admin, filter: &Filter) -> Result<Option<BTreeSet<Acl>>> {
     if !admin.supports_api(ApiId::DescribeAcls)? {
         return Ok(None);
     }
-    match admin.describe_acls(&Filter::default()) {
+    match admin.describe_acls(filter) {
         Err(error) if error.code() == ErrorCode::SecurityDisabled => Ok(None),
         listed => Ok(Some(listed?.into_iter().collect())),
     }
@@ -172,7 +185,7 @@ fn objection(
 }
 
 /// Whether `outer` applies to every resource that `inner` applies to.
-fn covers(outer: &Acl, inner: &Acl) -> bool {
+pub(super) fn covers(outer: &Acl, inner: &Acl) -> bool {
     outer.kind == inner.kind
         && match outer.pattern {
             PatternType::Prefixed => inner.name.starts_with(&*outer.name),

@@ -61,20 +61,22 @@ impl Survey {
     }
 }
 
-/// Makes one pass. A group that fails does not hold up the others.
+/// Makes one pass. A group that fails does not hold up the others. `missed` gets a line for the
+/// groups that cannot be read, and `withheld` one for anything else that is not copied.
 pub fn copy(
     (source, target): (&mut Admin, &mut Admin),
     (mirrors, mut notes): (&Mirrors, Option<&mut Notes>),
     (partitions, named): (&Partitions, &[String]),
-    withheld: &mut Vec<String>,
+    (withheld, missed): (&mut Vec<String>, &mut Vec<String>),
 ) -> Result<()> {
+    missed.extend(offsets::unlisted(source)?);
     let read_at = Instant::now();
     let noted = (mirrors, notes.as_deref_mut());
     let Survey { theirs, ours, partitions } =
         Survey::take((source, target), noted, (partitions, named), Depth::Offsets)?;
     withheld.extend(offsets::doubts(&theirs, named));
     for (id, group) in theirs.iter().filter(|it| it.1.is_listed) {
-        withheld.extend(group.error.iter().map(|error| unreadable(id, error)));
+        missed.extend(group.error.iter().map(|error| unreadable(id, error)));
     }
     let ends = target.partition_ends(&partitions, End::HighWatermark)?;
     let edits = reconcile((&theirs, &ours), &ends, Rules::default()).edits;

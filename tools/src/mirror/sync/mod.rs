@@ -1,6 +1,7 @@
 //! Copies what belongs to the records: topic settings, ACLs, quotas and group offsets.
 
 mod acls;
+mod exposure;
 pub mod group_settings;
 pub mod groups;
 pub mod notes;
@@ -11,6 +12,7 @@ pub mod settings;
 use std::collections::BTreeSet;
 
 use clap::Args;
+pub use exposure::Exposure;
 use millrace_net::client::{
     admin::{Admin, MirrorState, MirroredTopic, Mirrors},
     error::Result,
@@ -30,7 +32,7 @@ pub struct Scope {
     /// Group to ask the source for although it does not list it; repeat it for several
     #[arg(long, value_name = "ID")]
     group: Vec<String>,
-    /// Do not read or copy ACLs
+    /// Do not read or copy ACLs, even if that opens protected topics to everyone
     #[arg(long)]
     skip_acls: bool,
     /// Do not read or copy client quotas
@@ -85,11 +87,23 @@ pub struct Syncer {
     /// The notes about the source with this cluster ID.
     notes: Option<(String, Notes)>,
     warned: BTreeSet<String>,
+    /// Whether the last pass could not read all of the source's groups.
+    misses_groups: bool,
 }
 
 impl Syncer {
     pub fn new(scope: Scope, source: &Side) -> Self {
-        Self { scope, source_links: source.links(), notes: None, warned: BTreeSet::new() }
+        Self {
+            scope,
+            source_links: source.links(),
+            notes: None,
+            warned: BTreeSet::new(),
+            misses_groups: false,
+        }
+    }
+
+    pub fn misses_groups(&self) -> bool {
+        self.misses_groups
     }
 
     /// Makes one pass for those of `partitions` that are being copied. A part that fails does not
@@ -141,7 +155,15 @@ impl Syncer {
         if has_groups {
             let (noted, wanted) =
                 ((&mirrors, notes.as_mut().ok()), (&partitions, self.scope.groups()));
-            results.push(groups::copy((source, target), noted, wanted, &mut withheld));
+            let mut missed = Vec::new();
+            results.push(groups::copy(
+                (source, target),
+                noted,
+                wanted,
+                (&mut withheld, &mut missed),
+            ));
+            self.misses_groups = !missed.is_empty();
+            withheld.append(&mut missed);
             let copied = group_settings::unstarted(&mut self.source_links, source, target)
                 .and_then(|ids| groups::copy_settings(source, target, &ids));
             results.push(copied.map(|lines| withheld.extend(lines)));
@@ -177,27 +199,45 @@ fn copy_access(
 }
 
 /// A line for each ACL and quota that a pass would not copy, and one for the `topics` that no
-/// client may use after the move. Then the topics that everyone could use. It changes nothing.
+/// client may use after the move. It changes nothing.
 pub fn withheld(
     (source, target): (&mut Admin, &mut Admin),
     scope: &Scope,
     topics: &[&str],
-) -> Result<(Vec<String>, Vec<String>)> {
-    let (source_id, mut lines, mut unprotected) = (cluster_id(source)?, Vec::new(), Vec::new());
+) -> Result<Vec<String>> {
+    let (source_id, mut lines) = (cluster_id(source)?, Vec::new());
     let policy = Policy::of(&target.describe_mirrors()?, &source_id);
     let notes = Notes::read(target, &source_id)?;
     if scope.has_acls() {
         acls::Changes::find((source, target), &notes, &policy, &mut lines)?;
-        if policy.allows_everyone {
-            unprotected = acls::unprotected_topics((source, target), topics)?;
-        } else {
+        if !policy.allows_everyone {
             lines.extend(acls::closed_topics((source, target), topics)?);
         }
     }
     if scope.has_quotas() {
         quotas::Changes::find((source, target), &notes, &policy, &mut lines)?;
     }
-    Ok((lines, unprotected))
+    Ok(lines)
+}
+
+/// Why `topics` must not move, if users would get access that the source denies them.
+pub fn lost_protection(
+    (source, target): (&mut Admin, &mut Admin),
+    scope: &Scope,
+    topics: &[&str],
+) -> Result<Option<String>> {
+    if !scope.has_acls() {
+        return Ok(None);
+    }
+    let source_id = cluster_id(source)?;
+    let policy = Policy::of(&target.describe_mirrors()?, &source_id);
+    let exposure = Exposure::read((source, target), policy.allows_everyone)?;
+    if let Some(line) = exposure.and_then(|it| it.of_move(topics)) {
+        return Ok(Some(line));
+    }
+    let notes = Notes::read(target, &source_id)?;
+    let changes = acls::Changes::find((source, target), &notes, &policy, &mut Vec::new())?;
+    Ok(changes.lost_denials(topics))
 }
 
 /// The cluster's ID, which is empty if it has none.

@@ -9,7 +9,7 @@ use millrace_engine::types::lean::LeanCollect;
 use millrace_net::{
     client::{
         admin::{Admin, GroupKind, Mirrors, SurveyedGroup},
-        error::Result,
+        error::{ClientError, Kind, Result},
         group::{Committed, Offsets, Partitions},
     },
     wire::ErrorCode,
@@ -18,6 +18,8 @@ use millrace_net::{
 use super::notes::{self, Notes};
 use crate::mirror::{
     checkpoints::{Key, copy_name},
+    dialog::none_of,
+    inventory::leaderless,
     machine::groups::{Edit, Group, Groups},
 };
 
@@ -29,7 +31,8 @@ pub type Known = BTreeMap<String, GroupKind>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
     Offsets,
-    /// Also which groups read the partitions, or have a transaction with their offsets.
+    /// Also which groups read the partitions, or have a transaction with their offsets. It fails
+    /// unless all groups have a coordinator.
     Readers,
 }
 
@@ -40,6 +43,16 @@ pub fn known(named: &[String], groups: &Groups) -> Known {
     named.chain(seen.map(|(id, it)| (id.clone(), it.kind))).collect_map()
 }
 
+/// Why the list of a cluster's groups is incomplete, if some have no coordinator. A user who may
+/// not describe the topic of the offsets cannot tell.
+pub fn unlisted(admin: &mut Admin) -> Result<Option<String>> {
+    const TOPIC: &str = "__consumer_offsets";
+    // Kafka before 2.8 creates the topic if it is asked for by name.
+    let cluster = admin.fresh_metadata(None)?;
+    let what = "some groups cannot be read until these partitions have a leader";
+    Ok(none_of(what, leaderless(&cluster, &[TOPIC])).err())
+}
+
 /// The users' groups, with their offsets in `partitions` only.
 pub fn survey(
     admin: &mut Admin,
@@ -48,6 +61,9 @@ pub fn survey(
     depth: Depth,
 ) -> Result<Groups> {
     let (mut groups, is_stable) = (Groups::new(), depth == Depth::Readers);
+    if is_stable && let Some(line) = unlisted(admin)? {
+        return Err(ClientError::new(Kind::Unreachable, line));
+    }
     for listing in admin.list_groups()? {
         let mut group = Group::new(listing.kind());
         group.has_members = !matches!(listing.state.as_str(), "Empty" | "Dead");

@@ -25,6 +25,9 @@ const ROUNDS: usize = 3;
 /// The offset of a key's last record on one side, and whether that has a value.
 type Last = Option<(i64, bool)>;
 
+/// The first difference, or else the number of keys that cannot be compared.
+pub type Verdict = std::result::Result<usize, String>;
+
 /// The keys whose last record may be on one side only. If they are too many, it narrows its range
 /// of key hashes, and leaves the others to another pass.
 #[derive(Debug)]
@@ -68,16 +71,21 @@ impl Suspects {
         })
     }
 
-    /// Reads the committed records of both sides, and returns the first difference in `range`.
+    /// Reads the committed records of both sides, and returns the first difference in `range`, or
+    /// else the number of keys that cannot be compared. The target may have removed the tombstones
+    /// that it has got since the offset `expired_from`.
     pub fn compare(
         mut self,
         admins: &mut [Admin; 2],
         key: &Key,
-        mut range: Range<i64>,
-    ) -> Result<Option<String>> {
+        (mut range, expired_from): (Range<i64>, Option<i64>),
+    ) -> Result<Verdict> {
         if self.keys.is_empty() {
-            return Ok(None);
+            return Ok(Ok(0));
         }
+        let cut = expired_from.unwrap_or(i64::MAX);
+        // The offsets of each side after the cut-over that have no record.
+        let mut gaps = [0; 2];
         let offset = |admin: &mut Admin, end| {
             let offsets = admin.partition_ends(&[key.clone()].into(), end);
             offsets.map(|it| it.get(key).copied().unwrap_or(0))
@@ -89,6 +97,7 @@ impl Suspects {
                 let (end, level) =
                     (offset(admin, End::Stable)?.max(from), IsolationLevel::ReadCommitted);
                 admin.read_records((&key.0, key.1), from..end, level, |_, record| {
+                    gaps[side] -= i64::from(record.offset >= cut);
                     if let Some(last) = record.key.and_then(|it| self.keys.get_mut(&key_hash(it))) {
                         last[side] = Some((record.offset, record.value.is_some()));
                     }
@@ -97,11 +106,23 @@ impl Suspects {
                 from = end;
             }
             range.end = range.end.min(from);
+            gaps[side] += from.saturating_sub(cut.max(range.start)).max(0);
         }
-        let first = self.keys.values().filter_map(|last| difference(*last, &range)).min();
-        Ok(first.map(|(offset, side)| {
-            format!("the record at offset {offset} is its key's last value only on the {side}")
-        }))
+        let keys = Vec::from_iter(self.keys.into_values());
+        Ok(judge(&keys, &range, usize::try_from(gaps[1]).unwrap_or(0)))
+    }
+}
+
+/// An expired tombstone leaves no record of its key, and one of the target's `gaps`.
+fn judge(keys: &[[Last; 2]], range: &Range<i64>, gaps: usize) -> Verdict {
+    let different =
+        || keys.iter().filter_map(|it| Some((difference(*it, range)?, it[1].is_none())));
+    let vanished = different().filter(|it| it.1).count();
+    match different().filter(|it| !it.1 || vanished > gaps).min() {
+        Some(((offset, side), _)) => {
+            Err(format!("the record at offset {offset} is its key's last value only on the {side}"))
+        }
+        None => Ok(vanished),
     }
 }
 

@@ -16,7 +16,8 @@ use millrace_net::client::{
     admin::{Admin, End},
     group::Partitions,
 };
-pub use verifier::differences;
+use verifier::Cut;
+pub use verifier::compare;
 
 use super::{
     checkpoints::{self, Key},
@@ -55,6 +56,8 @@ pub struct Verify {
 struct Report {
     ranges: BTreeMap<Key, Range<i64>>,
     differences: BTreeMap<Key, String>,
+    /// The number of keys that cannot be compared.
+    uncompared: BTreeMap<Key, usize>,
 }
 
 impl Verify {
@@ -82,7 +85,13 @@ impl Verify {
         };
         report.find_ranges((&mut source, &mut target), &cut_at, &goals)?;
         report.differences.extend(late_records::find(&mut source, &inventory, &selection)?);
-        report.differences.extend(differences(&sides, &report.ranges)?);
+        let cuts = cut_at.iter().filter_map(|(key, offset)| {
+            let seen_ms = checkpoints.get(key).map_or(0, |it| it.seen_ms);
+            Some((key.clone(), Cut { offset: (*offset)?, seen_ms }))
+        });
+        let compared = compare(&sides, &report.ranges, &cuts.collect_map())?;
+        report.differences.extend(compared.differences);
+        report.uncompared = compared.uncompared;
         let all =
             Partitions::from_iter(report.ranges.keys().chain(report.differences.keys()).cloned());
         if all.is_empty() {
@@ -190,12 +199,20 @@ impl Report {
         for (name, text) in grouped(&self.differences) {
             output.escaped_line(&format!("{name}: {text}"))?;
         }
+        for ((topic, partition), keys) in &self.uncompared {
+            output.escaped_line(&format!(
+                "{topic}-{partition}: {} cannot be compared, because the target may have had a \
+                 tombstone after the cut-over that has expired",
+                counted(keys, "key")
+            ))?;
+        }
         if self.differences.is_empty() {
+            let what = if self.uncompared.is_empty() { "The copy" } else { "The rest of the copy" };
             let offsets =
                 self.ranges.values().map(|it| it.end - it.start).fold(0, i64::saturating_add);
             let (offsets, partitions) =
                 (counted(offsets, "offset"), counted(self.ranges.len(), "partition"));
-            output.line(&format!("The copy is equal to the source: {offsets} in {partitions}."))?;
+            output.line(&format!("{what} is equal to the source: {offsets} in {partitions}."))?;
         }
         output.flush()
     }
@@ -203,12 +220,14 @@ impl Report {
     fn json(&self, all: &Partitions) -> Json {
         let partitions = all.iter().map(|key| {
             let range = self.ranges.get(key);
+            let uncompared = self.uncompared.get(key).map_or(Some(0), |it| i64::try_from(*it).ok());
             Json::Object(vec![
                 ("topic", (&*key.0).into()),
                 ("partition", key.1.into()),
                 ("start_offset", range.map(|it| it.start).into()),
                 ("end_offset", range.map(|it| it.end).into()),
                 ("difference", self.differences.get(key).map(String::as_str).into()),
+                ("uncompared_keys", uncompared.into()),
             ])
         });
         Json::Object(vec![

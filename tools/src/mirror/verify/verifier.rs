@@ -16,9 +16,10 @@ use millrace_net::client::{
     mirror::Leader,
 };
 
-use super::last_values::Suspects;
+use super::last_values::{Suspects, Verdict};
 use crate::{
     failure::Outcome,
+    groups::now_ms,
     mirror::{
         budget::{Budget, lock},
         checkpoints::Key,
@@ -34,36 +35,69 @@ const THREADS: usize = 8;
 /// The most keys of a compacted partition in memory, at about 80 bytes each.
 const KEYS_MAX: usize = 1 << 20;
 
+/// A mirror may read the source for a moment after the cut-over, and has the clock of another host.
+const CUT_TIME_ERROR_MS: i64 = 60_000;
+
 /// The findings or the first difference of each partition.
 type Results = BTreeMap<Key, std::result::Result<Findings, String>>;
 
-/// The first difference of each partition within its range. Offsets that either side has deleted
-/// are skipped. In a compacted topic, a record may be missing unless it is its key's last value.
-pub fn differences(
+/// Where a partition was cut over.
+#[derive(Clone, Copy, Debug)]
+pub struct Cut {
+    pub offset: i64,
+    /// When a mirror last read the source, or 0 if that is unknown.
+    pub seen_ms: i64,
+}
+
+/// What a comparison has found, by partition.
+#[derive(Debug, Default)]
+pub struct Compared {
+    /// The first difference.
+    pub differences: BTreeMap<Key, String>,
+    /// The number of keys that the target may have deleted after the cut-over.
+    pub uncompared: BTreeMap<Key, usize>,
+}
+
+/// Compares each partition within its range. Offsets that either side has deleted are skipped. In a
+/// compacted topic, a record may be missing unless it is its key's last value.
+pub fn compare(
     sides: &Sides,
     ranges: &BTreeMap<Key, Range<i64>>,
-) -> Outcome<BTreeMap<Key, String>> {
+    cuts: &BTreeMap<Key, Cut>,
+) -> Outcome<Compared> {
     let admins = [sides.source.admin()?, sides.target.admin()?];
     let mut verifier = Verifier { sides, admins, budget: Budget::new(None) };
-    let mut compacted = BTreeMap::<String, bool>::new();
-    for admin in &mut verifier.admins {
+    // The `delete.retention.ms` of each side's compacted topics.
+    let mut retentions = [BTreeMap::<String, i64>::new(), BTreeMap::new()];
+    for (admin, retentions) in verifier.admins.iter_mut().zip(&mut retentions) {
         for (topic, retention) in tombstone_retentions(admin, &topics_of(ranges))? {
             let retention = retention.map_err(|it| it.during(&format!("topic {topic}")))?;
-            *compacted.entry(topic).or_default() |= retention.is_some();
+            retentions.extend(retention.map(|ms| (topic, ms)));
         }
     }
     let comparisons = ranges.iter().map(|(key, range)| {
-        (key.clone(), Comparison::new(range.clone(), compacted.get(&*key.0) == Some(&true)))
+        let is_compacted = retentions.iter().any(|it| it.contains_key(&*key.0));
+        (key.clone(), Comparison::new(range.clone(), is_compacted))
     });
-    let mut differences = BTreeMap::new();
+    let expired_from = |key: &Key| {
+        let (cut, retention_ms) = cuts.get(key).zip(retentions[1].get(&*key.0))?;
+        (now_ms() - cut.seen_ms + CUT_TIME_ERROR_MS >= *retention_ms).then_some(cut.offset)
+    };
+    let mut compared = Compared::default();
     for (key, result) in verifier.complete(comparisons.collect_map(), None)? {
-        let difference = match result {
-            Ok(findings) if findings.is_uneven => verifier.compare_keys(&key, &ranges[&key])?,
-            result => result.err(),
+        let verdict = match result {
+            Ok(findings) if findings.is_uneven => {
+                verifier.compare_keys(&key, &ranges[&key], expired_from(&key))?
+            }
+            result => result.map(|_| 0),
         };
-        differences.extend(difference.map(|it| (key, it)));
+        match verdict {
+            Ok(0) => {}
+            Ok(keys) => drop(compared.uncompared.insert(key, keys)),
+            Err(difference) => drop(compared.differences.insert(key, difference)),
+        }
     }
-    Ok(differences)
+    Ok(compared)
 }
 
 fn topics_of<T>(partitions: &BTreeMap<Key, T>) -> Vec<&str> {
@@ -80,7 +114,13 @@ struct Verifier<'a> {
 
 impl Verifier<'_> {
     /// Compares each key's last value, in as many passes as the memory needs.
-    fn compare_keys(&mut self, key: &Key, range: &Range<i64>) -> Result<Option<String>> {
+    fn compare_keys(
+        &mut self,
+        key: &Key,
+        range: &Range<i64>,
+        expired_from: Option<i64>,
+    ) -> Result<Verdict> {
+        let mut uncompared = 0;
         let mut next = Some(Suspects::new(KEYS_MAX));
         while let Some(mut suspects) = next {
             let comparison = [(key.clone(), Comparison::new(range.clone(), true))];
@@ -88,14 +128,15 @@ impl Verifier<'_> {
             if let Some((_, Err(difference))) =
                 self.complete(comparison.into(), Some(&mut observe))?.pop_first()
             {
-                return Ok(Some(difference));
+                return Ok(Err(difference));
             }
             next = suspects.remainder();
-            if let Some(difference) = suspects.compare(&mut self.admins, key, range.clone())? {
-                return Ok(Some(difference));
+            match suspects.compare(&mut self.admins, key, (range.clone(), expired_from))? {
+                Ok(keys) => uncompared += keys,
+                difference => return Ok(difference),
             }
         }
-        Ok(None)
+        Ok(Ok(uncompared))
     }
 
     /// Retries until all have a result, or none has advanced for `default.api.timeout.ms`.
