@@ -101,7 +101,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("clap_mangen", &["tools/src/manual.rs"]),
     ("sd_notify", &["tools/src/systemd.rs"]),
     ("apache_avro", &["formats/src/avro/"]),
-    ("num_bigint", &["formats/src/avro/"]),
+    ("num_bigint", &["formats/src/avro/", "formats/src/number.rs"]),
     ("protox", &["formats/src/protobuf/"]),
     ("prost_reflect", &["formats/src/protobuf/"]),
     ("regex_syntax", &["formats/src/json_schema/invent.rs"]),
