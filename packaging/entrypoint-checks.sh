@@ -36,10 +36,10 @@ check_refusals() {
   refuses "KAFKA_CLIENT_PASSWORDS_FILE must name" "${sasl[@]}" -e KAFKA_CLIENT_PASSWORDS_FILE=/missing
   refuses "KAFKA_SSL_KEY_CREDENTIALS must name" -e KAFKA_SSL_KEY_CREDENTIALS=missing
   refuses "no listener uses TLS or SASL" -e ALLOW_PLAINTEXT_LISTENER=no
-  refuses "KAFKA_CONTROLLER_QUORUM_VOTERS" -e KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181 -e KAFKA_BROKER_ID=2
+  refuses "suggests several brokers" -e KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181 -e KAFKA_BROKER_ID=2
   refuses "cannot write to /bitnami/kafka/data" -v "$secrets:/bitnami"
   refuses "remove the command" --entrypoint '["millrace-entrypoint", "redpanda", "start"]'
-  refuses "KAFKA_CONTROLLER_QUORUM_VOTERS" -e ZOOKEEPER_CONNECT=zookeeper:2181 -e BROKER_ID=2
+  refuses "suggests several brokers" -e ZOOKEEPER_CONNECT=zookeeper:2181 -e BROKER_ID=2
   refuses "mount a volume there" -e KAFKA_LOG_DIRS=/srv/kafka
   refuses "PORT_COMMAND printed nothing" -e PORT_COMMAND=false -e 'KAFKA_ADVERTISED_PORT=_{PORT_COMMAND}'
 }

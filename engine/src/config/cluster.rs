@@ -1,7 +1,7 @@
 //! The settings that make a node part of a cluster: its roles, the quorum and the peer listener.
 //!
-//! They are checked only when a node starts as a member. A directory that a single node created
-//! keeps starting with any values here, as it did when they had no effect.
+//! They are checked only when a node starts as a member. A single node starts with any values here
+//! that name no other node.
 
 use std::path::{Path, PathBuf};
 
@@ -25,7 +25,7 @@ const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareRepl
 /// detection of a dead link.
 const KAFKA_SOCKET_TIMEOUT_MS: i64 = 30_000;
 
-pub(super) type HostAndPort = (String, u16);
+pub(crate) type HostAndPort = (String, u16);
 
 /// The cluster settings as they were given.
 #[derive(Clone, Debug)]
@@ -170,7 +170,7 @@ impl ClusterConfig {
         self.controller_address(&self.listeners).is_some()
     }
 
-    pub(super) fn parse_voters(&self) -> Result<Vec<(NodeId, HostAndPort)>, ConfigError> {
+    pub(crate) fn parse_voters(&self) -> Result<Vec<(NodeId, HostAndPort)>, ConfigError> {
         let mut voters = Vec::new();
         for text in &self.voters {
             let parsed = text.split_once('@').and_then(|(id, address)| {

@@ -29,7 +29,7 @@ pub enum Founding {
 pub enum Mode {
     /// Those of a single node.
     Alone,
-    /// The same, although the settings name another node as the only controller.
+    /// The same, although the only bootstrap server is another port of this host.
     Apart,
     /// Those of a cluster's only voter, or of a single node if the controller listener is unusable.
     OnlyVoter,
@@ -53,7 +53,8 @@ impl BrokerConfig {
     }
 
     /// `founding` is `None` if no cluster ID was chosen for the directories. A file that Kafka
-    /// would not start describes a single node, unless that could split a chosen cluster ID.
+    /// would not start describes a single node, unless it names another voter, or that could split
+    /// a chosen cluster ID.
     #[must_use]
     pub fn mode(&self, founding: Option<&Founding>) -> Mode {
         let cluster = &self.cluster;
@@ -67,7 +68,7 @@ impl BrokerConfig {
         }
         let is_standalone = founding == Some(&Founding::Standalone);
         if self.node_id.is_some_and(|node| cluster.lists_only_another_voter(node)) {
-            return if founding.is_none() { Mode::Apart } else { Mode::Member };
+            return Mode::Member;
         }
         let Some(member) = self.member().ok().filter(|_| cluster.has_controller_listener()) else {
             return Mode::Alone;

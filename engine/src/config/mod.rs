@@ -62,6 +62,7 @@ mod tier_request;
 mod topic;
 mod topic_table;
 mod transactions;
+mod zookeeper;
 
 pub use accepted_table::ACCEPTED_DEFINITIONS;
 pub(crate) use alter::apply_to_subscription;

@@ -39,8 +39,10 @@ const DECIDE_SECURITY: [&str; 6] = [
 pub(super) struct Startup {
     /// Those that the tables know.
     pub settings: Settings,
-    /// Each `listener.name.NAME.max.connections`, by the listener's name in upper case.
-    pub connection_limits: BTreeMap<String, Given>,
+    /// The limits of single listeners, by the listener's name in upper case and the limit's.
+    pub connection_limits: BTreeMap<(String, &'static str), Given>,
+    /// Whether `zookeeper.connect` is set, which has no effect.
+    pub names_zookeeper: bool,
     /// The settings of TLS, SASL and the authorizer that are in use, by their names in lower case.
     pub security: BTreeMap<String, Given>,
     /// The files that hold the secrets among them.
@@ -90,8 +92,36 @@ impl Startup {
         }
         let java_options = sources.environment.iter().find(|(name, _)| name == "KAFKA_OPTS");
         startup.java_options = java_options.map(|(_, text)| text.clone()).unwrap_or_default();
+        startup.names_zookeeper =
+            all.iter().any(|it| it.name == "zookeeper.connect" && !it.text.trim().is_empty());
         startup.warnings.extend(host_name::advertise(&mut startup.settings));
         Ok(startup)
+    }
+
+    /// Fails for a Java class that would restrict clients, as a Kafka without that class does.
+    fn refuse_plug_in(&self, written: &Written) -> Result<(), ConfigError> {
+        let Written { name, text, origin } = written;
+        let restricts = match name.as_str() {
+            "alter.config.policy.class.name"
+            | "client.quota.callback.class"
+            | "create.topic.policy.class.name" => true,
+            "security.providers" => self.is_secured,
+            // A secured listener checks this itself. On the others it matters only to ACLs.
+            _ if ruling_definition(name).is_some_and(|it| it.name == "principal.builder.class") => {
+                let authorizer = Reader(&self.settings).text(AUTHORIZER);
+                authorizer.is_some_and(|it| !it.is_empty())
+                    && !text.trim().ends_with("DefaultKafkaPrincipalBuilder")
+            }
+            _ => false,
+        };
+        if !restricts || text.trim().is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "{origin}: {name} is set, but Millrace cannot load Java classes, so its rules would \
+             not apply; remove it, and restrict clients with ACLs or quotas"
+        );
+        Err(ConfigError::new(name, message))
     }
 
     /// Keeps a setting that the tables know, and returns whether it has an effect.

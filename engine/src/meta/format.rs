@@ -126,7 +126,7 @@ impl LocalMetadata {
     /// # Errors
     /// The disk's. A corrupt file counts as none, which founds no cluster without all voters.
     pub fn founding(&self) -> Result<Option<Founding>> {
-        let is_empty = self.0.state.image().topics().next().is_none();
+        let is_empty = !self.has_topics();
         let Some(bytes) = self.read_file(FILE_NAME)?.filter(|_| is_empty) else { return Ok(None) };
         let founding = decode(&bytes);
         if founding.is_none() {

@@ -42,6 +42,12 @@ impl LocalMetadata {
         self.0.state.image().is_replicated()
     }
 
+    /// Whether a single node has stored a topic here.
+    #[must_use]
+    pub fn has_topics(&self) -> bool {
+        self.0.state.image().topics().next().is_some()
+    }
+
     /// Turns a single node's directories into a member's, by one durable record.
     ///
     /// # Errors

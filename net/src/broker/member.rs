@@ -1,6 +1,9 @@
 //! Decides whether a node starts alone or as a member of a cluster, and prepares a member's start.
 
-use std::sync::{Arc, atomic::AtomicU64};
+use std::{
+    net::SocketAddr,
+    sync::{Arc, atomic::AtomicU64},
+};
 
 use millrace_engine::{
     cluster::{NodeOptions, SharedStatus, stored_image},
@@ -28,13 +31,15 @@ pub(super) fn prepare(
 ) -> Result<Option<Setup>> {
     let cluster = &config.cluster;
     if !cluster.names_other_nodes() && !cluster.names_a_quorum() {
-        return Ok(None);
+        return check_zookeeper(config, health).map(|()| None);
     }
+    let addresses: Vec<_> = clients.iter().flatten().map(Listener::local_address).collect();
     let mut local = LocalMetadata::open(config, health)?;
     let founding = local.as_ref().map(LocalMetadata::founding).transpose()?.flatten();
     let founding = founding.map(|wanted| config.founding(wanted));
-    let mode = mode_of(config, local.as_ref(), founding.as_ref());
-    let Some((member, listener, security)) = peer_port_for(mode, config, security)? else {
+    let mode = mode_of(config, local.as_ref(), founding.as_ref())?;
+    let Some((member, listener, security)) = peer_port_for(mode, config, security, &addresses)?
+    else {
         return Ok(None);
     };
     if let Some(local) = local.as_mut().filter(|local| !local.is_member()) {
@@ -73,24 +78,56 @@ pub(super) fn prepare(
     };
     // Startup writes small files, also on a full disk. New directories are not locked yet.
     sickness::adjust_reserves(if local.is_some() { &options.config.log_dirs } else { &[] });
-    let clients = clients.iter().flatten().map(Listener::local_address).collect();
+    let clients = addresses;
     let (health, published) = (health.clone(), published.clone());
     let founding = founding.unwrap_or_default();
     Ok(Some(Setup { options, founding, listener, clients, security, local, health, published }))
+}
+
+/// Brokers that would find each other through ZooKeeper must not each serve a part of the records.
+/// A node that has served alone before goes on.
+fn check_zookeeper(config: &Arc<BrokerConfig>, health: &DiskHealth) -> Result<()> {
+    const REMEDY: &str = "for a cluster, set controller.quorum.voters=1@host1:9093,2@host2:9093 on \
+                          every broker, and for a single node millrace.cluster.enable=false";
+    if !config.names_zookeeper() || config.cluster.enable.is_some() {
+        return Ok(());
+    }
+    if let Some(sign) = config.sign_of_other_brokers() {
+        let local = LocalMetadata::open(config, health)?;
+        if local.is_none_or(|it| !it.has_topics()) {
+            let text = format!(
+                "{sign} suggests several brokers, but Millrace does not use zookeeper.connect, so \
+                 each would run alone; {REMEDY}"
+            );
+            return Err(Error::new(Kind::Invalid, text));
+        }
+    }
+    millrace_engine::notice!(
+        "millrace: Millrace does not use zookeeper.connect, so this broker runs alone; {REMEDY}"
+    );
+    Ok(())
 }
 
 fn mode_of(
     config: &BrokerConfig,
     local: Option<&LocalMetadata>,
     founding: Option<&Founding>,
-) -> Mode {
+) -> Result<Mode> {
     match local {
-        None => config.mode(None),
-        Some(local) if local.is_member() || config.cluster.enable == Some(true) => Mode::Member,
+        None => Ok(config.mode(None)),
+        Some(local) if local.is_member() || config.cluster.enable == Some(true) => Ok(Mode::Member),
         // They are only formatted, perhaps with other settings.
-        Some(_) if founding.is_some() => config.mode(founding),
-        Some(_) if config.cluster.names_other_nodes() => Mode::Apart,
-        Some(_) => Mode::Alone,
+        Some(_) if founding.is_some() => Ok(config.mode(founding)),
+        Some(_) if config.mode(None) == Mode::Member => {
+            let text = format!(
+                "{} belongs to a single node, but the settings name other controllers; to grow it \
+                 into a cluster, see docs/cluster.md; to join one, use empty log.dirs; to stay \
+                 alone, set millrace.cluster.enable=false",
+                config.log_dirs[0].display()
+            );
+            Err(Error::new(Kind::Invalid, text))
+        }
+        Some(_) => Ok(Mode::Alone),
     }
 }
 
@@ -101,28 +138,26 @@ fn peer_port_for(
     mode: Mode,
     config: &Arc<BrokerConfig>,
     security: &NodeSecurity,
+    clients: &[SocketAddr],
 ) -> Result<Option<PeerPort>> {
+    let open = || -> Result<PeerPort> {
+        let port = open_peer_port(config, security)?;
+        let address = port.1.local_address();
+        let checked = security.check_records_are_protected(port.2.as_deref(), address, clients);
+        checked.map(|()| port).map_err(|why| Error::new(Kind::Invalid, why))
+    };
     let warn = |error: &Error| {
         millrace_engine::notice!("millrace: no other node can join this one: {error}");
     };
     match mode {
-        Mode::Member => open_peer_port(config, security)
+        Mode::Member => open()
             .or_else(|error| {
                 let opened = open_private_port(config, security).ok_or_else(|| error.clone())?;
                 warn(&error);
                 Ok(opened)
             })
             .map(Some),
-        Mode::OnlyVoter => {
-            let opened = open_peer_port(config, security).and_then(|port| {
-                let text = "the controller listener would serve records without a login; secure it";
-                match security.exposes_records(port.2.as_deref(), port.1.local_address()) {
-                    true => Err(Error::new(Kind::Invalid, text)),
-                    false => Ok(port),
-                }
-            });
-            Ok(opened.inspect_err(warn).ok())
-        }
+        Mode::OnlyVoter => Ok(open().inspect_err(warn).ok()),
         _ => warn_if_alone(config, mode).map(|()| None),
     }
 }
@@ -170,13 +205,7 @@ fn warn_if_alone(config: &BrokerConfig, mode: Mode) -> Result<()> {
         let text = "log.dirs belong to a single node, which needs the broker role";
         return Err(Error::new(Kind::Invalid, text));
     }
-    if config.cluster.names_other_nodes() {
-        millrace_engine::notice!(
-            "millrace: {} was created by a single node, so this node ignores the other voters; to \
-             grow it into a cluster, see docs/cluster.md; to join one, use empty log.dirs",
-            config.log_dirs[0].display()
-        );
-    } else if mode == Mode::Apart {
+    if mode == Mode::Apart {
         millrace_engine::notice!(
             "millrace: this node runs alone, although its settings name another controller; to \
              join that one, empty log.dirs and set millrace.cluster.enable=true"

@@ -119,17 +119,29 @@ impl NodeSecurity {
         Ok(peers.map(Arc::new))
     }
 
-    /// Whether a peer port would hand out records that every client listener protects.
-    pub(crate) fn exposes_records(
+    /// Fails if the peer port at `address` would hand records to other hosts, although these need a
+    /// login on every client listener. `clients` has the addresses of those listeners.
+    pub(crate) fn check_records_are_protected(
         &self,
         peers: Option<&PeerSecurity>,
         address: SocketAddr,
-    ) -> bool {
+        clients: &[SocketAddr],
+    ) -> Result<()> {
         let is_open =
             peers.and_then(PeerSecurity::replication).is_none_or(|it| it.allows_anonymous());
-        let has_open_listener =
-            self.listeners.iter().any(|it| it.weakness() == Some(UNAUTHENTICATED));
-        is_public(address) && is_open && !has_open_listener
+        let mut listeners = self.listeners.iter().zip(clients);
+        let has_open_listener = listeners
+            .any(|(it, address)| it.weakness() == Some(UNAUTHENTICATED) && is_public(*address));
+        let is_bypass = is_open && self.authenticates_clients() && !has_open_listener;
+        if !is_bypass || !is_public(address) || self.config.security.allows_plaintext_peers {
+            return Ok(());
+        }
+        Err(format!(
+            "clients must log in, but the peer port {address} would serve records without a login; \
+             give the controller listener SASL, or SSL with ssl.client.auth=required, or name a \
+             listener with a login in inter.broker.listener.name; to secure a running cluster \
+             node by node, see millrace.peer.allow.plaintext in docs/security.md"
+        ))
     }
 
     /// Whether some client listener requires a login or a certificate.

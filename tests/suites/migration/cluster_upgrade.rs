@@ -59,14 +59,13 @@ fn assert_whole(cluster: &mut Cluster) {
 #[test]
 fn an_old_directory_stays_alone_until_it_is_converted_and_then_grows_to_three_nodes() {
     let mut cluster = configure();
+    cluster.node(1).spawn();
+    assert_eq!(cluster.node(1).wait_for_exit().code(), Some(1));
+    assert!(cluster.node(1).log().contains("belongs to a single node"));
+    cluster.node(1).set("millrace.cluster.enable", "false");
     cluster.node(1).start();
     assert_whole(&mut cluster);
     assert!(cluster.node(1).stop(Signal::Terminate).success());
-    let log = cluster.node(1).log();
-    assert!(
-        log.contains("created by a single node, so this node ignores the other voters"),
-        "{log}"
-    );
 
     let voters = enable_cluster(&mut cluster);
     cluster.node(1).start();

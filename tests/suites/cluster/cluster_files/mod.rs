@@ -1,6 +1,7 @@
 //! The files and format commands that form one Kafka cluster form one Millrace cluster.
 
 mod addresses;
+mod alone;
 mod drawn;
 mod formatting;
 mod founding;
