@@ -179,8 +179,7 @@ impl Controller {
             decisions.skip_topics_of(&settled.image);
         }
         requests.iter().for_each(|request| consider(&mut decisions, request));
-        let schemas = image.topic(SCHEMAS_TOPIC).filter(|it| image.is_registry_topic(it));
-        for topic in image.topic(OFFSETS_TOPIC).into_iter().chain(schemas) {
+        for topic in image.topic(OFFSETS_TOPIC).into_iter().chain(image.topic(SCHEMAS_TOPIC)) {
             decisions.grow(topic, self.node.options().config.cluster.offsets_replication_factor);
         }
         if let Some(topic) = image.topic(TRANSACTION_STATE_TOPIC) {

@@ -352,6 +352,11 @@ impl BrokerConfig {
         registry::listener(&Reader(&self.settings)).ok().flatten()
     }
 
+    /// `millrace.schemas.topic.protected`.
+    pub(crate) fn protects_schemas(&self) -> bool {
+        Reader(&self.settings).boolean("millrace.schemas.topic.protected")
+    }
+
     /// `millrace.registry.ssl.enable`.
     #[must_use]
     pub fn registry_has_tls(&self) -> bool {

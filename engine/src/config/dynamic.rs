@@ -57,6 +57,7 @@ const CLUSTER_WIDE: &[&str] = &[
     "millrace.decommissioned.brokers",
     "millrace.drained.brokers",
     "millrace.removed.voters",
+    "millrace.schemas.topic.protected",
     "millrace.tier.restore",
     "num.io.threads",
     "num.network.threads",

@@ -205,6 +205,9 @@ pub(super) const OWN: &[Definition] = &[
     row("millrace.replica.catch.up.bytes.per.second",
         Rule::Integer(Long, 65_536, MAX), Some("268435456"),
         "The rate at which this broker reads older records for each follower that is not in sync."),
+    row("millrace.schemas.topic.protected", Rule::Boolean, Some("true"),
+        "Whether brokers refuse to delete `_schemas` or its records, to add partitions to it, and \
+         to end its compaction."),
     row("millrace.scrub.bytes.per.second", Rule::Integer(Long, 0, MAX), Some("8388608"),
         "The rate at which all shards together read sealed segments to detect corruption. 0 \
          disables scrubbing. If this is not set, the rate rises with the stored size, up to 256 \

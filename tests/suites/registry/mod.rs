@@ -7,6 +7,7 @@ mod commands;
 mod limits;
 mod moves;
 mod numbers;
+mod protection;
 mod races;
 
 use millrace_tests::{

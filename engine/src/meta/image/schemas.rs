@@ -1,7 +1,11 @@
 //! What the metadata says about the topic of the schema registry.
 
 use super::{Image, Topic};
-use crate::{config::TopicConfig, meta::records::levels::REGISTRY_LEVEL, types::LeaderEpoch};
+use crate::{
+    config::TopicConfig,
+    meta::records::levels::REGISTRY_LEVEL,
+    types::{LeaderEpoch, MirrorState},
+};
 
 /// The topic of the schema registry. Other registries use the same name.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
@@ -23,18 +27,14 @@ impl Image {
         !self.is_replicated() || self.protocol_level >= REGISTRY_LEVEL
     }
 
-    /// Whether this node's own registry keeps its schemas in `topic`.
+    /// Whether brokers refuse whatever would remove schemas from `topic`. A node cannot know
+    /// whether another one serves a registry, so the name decides. A mirror's copy and a fenced
+    /// topic are not the only copy of the schemas.
     #[must_use]
-    pub fn serves_schemas_from(&self, topic: &Topic) -> bool {
-        &*topic.name == SCHEMAS_TOPIC && self.config.registry_listener().is_some()
-    }
-
-    /// Whether `topic` belongs to the built-in registry. A node without the registry, such as a
-    /// controller, can tell that only from the settings that the topic was created with.
-    pub(crate) fn is_registry_topic(&self, topic: &Topic) -> bool {
-        let has = |(name, _): &(&str, &str)| topic.overrides.contains_key(*name);
-        self.serves_schemas_from(topic)
-            || &*topic.name == SCHEMAS_TOPIC && SCHEMAS_TOPIC_SETTINGS.iter().all(has)
+    pub fn protects_schemas_in(&self, topic: &Topic) -> bool {
+        &*topic.name == SCHEMAS_TOPIC
+            && self.mirror_state(topic.id) == MirrorState::Open
+            && self.config.protects_schemas()
     }
 
     /// The latest leader epoch before which `topic` may have lost records: that of a restore, a

@@ -106,8 +106,21 @@ impl State {
         let mut after = self.clone();
         after.apply_record(&record).map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
         self.check_tier_settings(after.image())?;
+        self.keep_schemas_compacted_by_default(after.image())?;
         let records = if is_same { Vec::new() } else { vec![record] };
         Ok(Plan { records, validate_only, answer: PlanOutcome::SettingsAltered })
+    }
+
+    /// Adds the restrictions that follow from a member's new dynamic settings to those settings.
+    fn put_restrictions(&self, own: &mut Overrides) -> Result<(), Refusal> {
+        let dynamic = DynamicSettings { own: own.clone(), ..self.broker().dynamic().clone() };
+        let after = self.broker().with_dynamic(dynamic);
+        let after = after.map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
+        match after.restrictions().filter(|_| self.image().is_replicated()) {
+            Some(value) => own.insert(RESTRICTIONS.to_owned(), value),
+            None => own.remove(RESTRICTIONS),
+        };
+        Ok(())
     }
 
     fn plan_group_settings(

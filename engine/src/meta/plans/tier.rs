@@ -70,7 +70,7 @@ impl State {
             }
             TierChange::Begin { topic, is_backup } => {
                 let topic = image.topic_by_id(topic);
-                let topic = topic.filter(|it| it.is_to_be_tiered(image) == Some(is_backup));
+                let topic = topic.filter(|it| it.is_to_be_tiered() == Some(is_backup));
                 topic.map(|it| Tier::new(new_id, it.id, it.name.clone(), is_backup))
             }
             TierChange::Ready(id, ready) => {
@@ -154,11 +154,9 @@ impl Topic {
     }
 
     /// `Some` if it is to have a tier, with whether that is a backup.
-    pub(crate) fn is_to_be_tiered(&self, image: &Image) -> Option<bool> {
+    pub(crate) fn is_to_be_tiered(&self) -> Option<bool> {
         let holds_offsets = &*self.name == "__consumer_offsets";
-        let holds_schemas = self.config.cleanup_policy.compact
-            && (image.is_registry_topic(self)
-                || &*self.name == SCHEMAS_TOPIC && image.tier_of(self.id).is_some());
+        let holds_schemas = &*self.name == SCHEMAS_TOPIC && self.config.cleanup_policy.compact;
         (holds_offsets || holds_schemas || TierSettings::is_enabled(&self.overrides))
             .then_some(holds_offsets || self.config.cleanup_policy.compact)
     }

@@ -101,7 +101,7 @@ impl<E: Env> Janitor<'_, E> {
         let worker = self.0;
         let without_tier = image.topics().filter(|topic| image.tier_of(topic.id).is_none());
         let begin = without_tier.filter_map(|topic| {
-            Some(TierChange::Begin { topic: topic.id, is_backup: topic.is_to_be_tiered(image)? })
+            Some(TierChange::Begin { topic: topic.id, is_backup: topic.is_to_be_tiered()? })
         });
         let changes: Vec<_> = begin.take(TIERS_PER_CHANGE).collect();
         if !changes.is_empty() {

@@ -75,7 +75,7 @@ fn hurry<E: Env>(worker: &Worker<E>, partition: &Partition<E>, end: Offset) -> b
         && !partition.is_log_empty()
         && image.supports_tiers()
         && image.config().tier().is_some_and(|it| it.upload_ms.is_some())
-        && topic.is_some_and(|topic| topic.is_to_be_tiered(&image).is_some())
+        && topic.is_some_and(|topic| topic.is_to_be_tiered().is_some())
         && partition
             .tier()
             .retention()

@@ -58,9 +58,7 @@ pub(in crate::handler) fn new_topic(config: &BrokerConfig, brokers: usize, name:
             transactions.topic_replication_factor,
             transactions.topic_segment_bytes,
         ),
-        SCHEMAS_TOPIC if config.registry_listener().is_some() => {
-            (1, config.cluster.offsets_replication_factor, Default::default())
-        }
+        SCHEMAS_TOPIC => (1, config.cluster.offsets_replication_factor, Default::default()),
         _ => return topic,
     };
     topic.partitions = partitions;

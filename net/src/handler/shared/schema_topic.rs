@@ -202,7 +202,8 @@ impl SchemaTopic {
         }
         let image = self.broker.image();
         let Some(topic) = image.topic(SCHEMAS_TOPIC) else {
-            let topic = new_topic(&self.broker.config, image.usable_broker_count(), SCHEMAS_TOPIC);
+            let topic =
+                new_topic(&self.broker.config, image.established_broker_count(), SCHEMAS_TOPIC);
             let command = MetaCommand::CreateTopic(topic);
             return match submit_within(&self.broker, command, self.deadline()).await {
                 Ok(_) | Err(Refusal::TopicExists(_)) => Err(TopicFailure::Conflict),
@@ -234,7 +235,7 @@ fn check_writable(topic: &Topic, state: MirrorState, change: &Change) -> Result<
     if topic.partitions.len() > 1 {
         return Err(format!(
             "{SCHEMAS_TOPIC} has {} partitions, and a registry needs exactly one. Save its \
-             records, turn the registry off, and create the topic again with one partition.",
+             records, and create the topic again with one partition.",
             topic.partitions.len()
         ));
     }

@@ -36,7 +36,7 @@ impl<'a, E: Env> Retention<'a, E> {
         let limit = |own: Option<u64>, in_force: i64| Some(own?.max(in_force.try_into().ok()?));
         settings.retention.ms = limit(settings.retention.ms, log.retention_ms);
         settings.retention.bytes = limit(settings.retention.bytes, log.retention_bytes);
-        if topic.is_to_be_tiered(&image) == Some(true) {
+        if topic.is_to_be_tiered() == Some(true) {
             settings.copy_lag.ms = Some(0);
         }
         Some(settings)
