@@ -67,7 +67,6 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("controller.quorum.retry.backoff.ms", Rule::Integer(Int, 0, INT_MAX), Some("20"), QUORUM),
     row("controller.socket.timeout.ms",
         Rule::Integer(Int, INT_MIN, INT_MAX), Some("30000"), QUORUM),
-    row("cordoned.log.dirs", Rule::List, Some(""), REPL),
     row("create.topic.policy.class.name", Rule::Class, None, OTHER),
     row("delegation.token.expiry.check.interval.ms",
         Rule::Integer(Long, 1, MAX), Some("3600000"), SECURITY),

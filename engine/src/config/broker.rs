@@ -11,7 +11,7 @@ use super::{
     ConfigError, CpuList, DynamicSettings, GroupConfig, Overrides, QuotaConfig, TopicConfig,
     cluster::{self, ClusterConfig},
     connections::{self, ConnectionLimits},
-    definition::{Usage, Value},
+    definition::Usage,
     dynamic_layer,
     environment::KafkaVariables,
     groups,
@@ -19,6 +19,7 @@ use super::{
     quotas,
     reader::Reader,
     registry,
+    restrictions::CORDONED,
     source::{Origin, Settings, Sources},
     startup::Startup,
     tier::{self, TierConfig, TierSettings},
@@ -49,7 +50,7 @@ pub struct BrokerConfig {
     pub log_dirs: Vec<PathBuf>,
     /// `num.partitions`.
     pub num_partitions: i32,
-    /// `default.replication.factor`.
+    /// `default.replication.factor`. Unless it is set, the number of brokers caps it.
     pub default_replication_factor: i16,
     /// `auto.create.topics.enable`.
     pub auto_create_topics_enable: bool,
@@ -174,7 +175,10 @@ impl BrokerConfig {
         let texts = texts_of(&startup.settings);
         connections::check(|name| texts.get(name))
             .map_err(|it| Reader(&startup.settings).placed(it))?;
-        Self::of(Arc::new(startup), DynamicSettings::default())
+        let config = Self::of(Arc::new(startup), DynamicSettings::default())?;
+        let cordoned = config.check_cordoned(texts.get(CORDONED).map_or("", String::as_str));
+        cordoned.map_err(|it| Reader(&config.settings).placed(it))?;
+        Ok(config)
     }
 
     /// These settings with `dynamic` in place of what was changed before. The error is one line: a
@@ -406,18 +410,6 @@ impl BrokerConfig {
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         self.given.warnings.iter().cloned().chain(self.batches_beyond_buffers()).collect()
-    }
-
-    /// `listener.name.NAME.max.connections` of `listener` with its origin, if that is set. It
-    /// applies in addition to `max.connections`.
-    #[must_use]
-    pub fn listener_max_connections(&self, listener: &Listener) -> Option<(usize, &Origin)> {
-        if let Some(changed) = dynamic_layer::connection_limit(self.dynamic(), &listener.name) {
-            return Some(changed);
-        }
-        let given = self.given.connection_limits.get(&listener.name)?;
-        let Value::Integer(limit) = given.value else { return None };
-        Some((usize::try_from(limit).ok()?, &given.origin))
     }
 
     /// What is to be said of a `message.max.bytes` that no shard has the buffers for. It is no

@@ -95,10 +95,14 @@ const KAFKA: &[Definition] = &[
         "The number of windows of `controller_mutation_rate` that a client may use in one burst."),
     row("controller.quota.window.size.seconds", Rule::Integer(Int, 1, INT_MAX), Some("1"),
         "The length of each window of `controller.quota.window.num`."),
-    row("default.replication.factor", Rule::Integer(Int, 1, 32_767), Some("1"),
-        "The replication factor of a new topic if the request gives none."),
+    row("cordoned.log.dirs", Rule::List, Some(""),
+        "The directories of `log.dirs` that get no new partitions, or `*` for all. It can change \
+         at run time for one broker."),
+    row("default.replication.factor", Rule::Integer(Int, 1, 32_767), Some("3"),
+        "The replication factor of a new topic if the request gives none. If this is not set, it \
+         is capped at the number of brokers, including those that are down."),
     row("delete.topic.enable", Rule::Boolean, Some("true"),
-        "Whether topics can be deleted."),
+        "Whether topics can be deleted. In a cluster, every node must allow it."),
     row("errors.deadletterqueue.auto.create.topics.enable", Rule::Boolean, Some("false"),
         "Whether a share group's dead-letter topic is created if it does not exist."),
     row("errors.deadletterqueue.topic.name.prefix", Rule::Text, Some("dlq."),

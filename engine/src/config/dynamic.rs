@@ -8,9 +8,9 @@ use super::{
     definition::{Definition, Value},
     dynamic_layer::{ONLY_AT_A_START, checked},
     group::group_definition,
-    lookup::{of_listener, ruling_definition},
+    lookup::{limited_listener, of_listener, ruling_definition},
+    restrictions::CORDONED,
     source::Origin,
-    startup::limited_listener,
     topic_definition,
     topic_table::TOPIC_DEFINITIONS,
 };
@@ -83,6 +83,7 @@ const PER_BROKER: &[&str] = &[
     "cordoned.log.dirs",
     "listener.security.protocol.map",
     "listeners",
+    "millrace.node.restrictions",
     "principal.builder.class",
     "sasl.enabled.mechanisms",
     "sasl.jaas.config",
@@ -215,6 +216,10 @@ impl BrokerConfig {
             let text = format!("{name}=0 would lock out every client, including admin tools");
             return Err(ConfigError::new(name, text));
         }
+        // A stored value may name a directory that has been removed since.
+        if name == CORDONED && now != Some(&*value.to_string()) {
+            return self.check_cordoned(&value.to_string());
+        }
         if ONLY_AT_A_START.contains(&name) {
             let text = value.to_string();
             return match now == Some(&*text) {
@@ -267,13 +272,14 @@ impl BrokerConfig {
 
     /// Whether `name` limits the connections of a listener that this broker does not have.
     fn lacks_listener_of(&self, name: &str) -> bool {
-        limited_listener(name).is_some_and(|name| self.listeners.iter().all(|it| it.name != name))
+        limited_listener(name)
+            .is_some_and(|(name, _)| self.listeners.iter().all(|it| it.name != name))
     }
 }
 
 /// Whether a dynamic value of this broker setting has an effect.
 fn is_honoured(name: &str) -> bool {
-    let name = limited_listener(name).map_or(name, |_| "max.connections");
+    let name = limited_listener(name).map_or(name, |(_, limit)| limit);
     broker_definition(name).is_some_and(|known| known.usage == Usage::Honoured)
         && super::security::definition(name).is_none()
         && name != "config.providers"

@@ -4,7 +4,6 @@ use super::{
     ConfigError, Overrides, broker_definition,
     definition::{Definition, Value, ValueType},
     source::{Given, Origin, Settings},
-    startup::limited_listener,
 };
 
 /// The settings that were changed while the broker ran, as text. Unknown names are kept, as in
@@ -41,19 +40,6 @@ pub(super) fn put_over(
         }
     }
     Ok(())
-}
-
-/// The dynamic `listener.name.NAME.max.connections` of a listener, whose name is in upper case.
-pub(super) fn connection_limit(
-    dynamic: &DynamicSettings,
-    listener: &str,
-) -> Option<(usize, &'static Origin)> {
-    let limit_in = |changes: &Overrides| {
-        let is_limit = |name: &str| limited_listener(name).is_some_and(|it| it == listener);
-        changes.iter().find(|(name, _)| is_limit(name))?.1.trim().parse().ok()
-    };
-    let own = limit_in(&dynamic.own).map(|limit| (limit, &Origin::ThisBroker));
-    own.or_else(|| Some((limit_in(&dynamic.all)?, &Origin::AllBrokers)))
 }
 
 /// Parses the dynamic value of `name`. The error hides a password.

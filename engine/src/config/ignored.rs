@@ -68,14 +68,6 @@ const IMAGE_NAMES: [&str; 5] = [
     "ssl.truststore.filename",
 ];
 
-/// Ends of names that restrict something in Kafka, for which Millrace has no limit of its own.
-const RESTRICTIONS: [&str; 4] = [
-    ".max.connection.creation.rate",
-    ".policy.class.name",
-    "client.quota.callback.class",
-    "cordoned.log.dirs",
-];
-
 /// The ignored settings, in the order in which they were written.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ignored {
@@ -147,7 +139,6 @@ fn remark(name: &str) -> &'static str {
     match name {
         "advertised.host.name" | "advertised.port" => " (use advertised.listeners)",
         "host.name" | "port" => " (use listeners)",
-        _ if RESTRICTIONS.iter().any(|end| name.ends_with(end)) => " (NOT ENFORCED)",
         _ => "",
     }
 }

@@ -34,6 +34,18 @@ pub(super) fn of_listener(name: &str) -> Option<&str> {
     name.strip_prefix("listener.name.")?.split_once('.').map(|(_, setting)| setting)
 }
 
+pub(super) const CONNECTIONS: &str = "max.connections";
+pub(super) const CREATION_RATE: &str = "max.connection.creation.rate";
+
+/// The listener in upper case and the limit, if `name` is `listener.name.NAME.LIMIT`.
+pub(super) fn limited_listener(name: &str) -> Option<(String, &'static str)> {
+    let rest = name.strip_prefix("listener.name.")?;
+    [CONNECTIONS, CREATION_RATE].into_iter().find_map(|limit| {
+        let listener = rest.strip_suffix(limit)?.strip_suffix('.')?;
+        Some((listener.to_ascii_uppercase(), limit))
+    })
+}
+
 /// The definition that the value of `name` is checked against. If `name` has the prefix of a
 /// listener, this is the definition of the setting without that prefix.
 pub(super) fn ruling_definition(name: &str) -> Option<&'static Definition> {

@@ -171,9 +171,13 @@ pub(super) const OWN: &[Definition] = &[
     row("millrace.metrics.ssl.enable", Rule::Boolean, Some("false"),
         "Whether `millrace.metrics.listener` uses HTTPS. Its own `ssl.*` settings have the \
          prefix `listener.name.metrics.`."),
+    row("millrace.node.restrictions", Rule::List, Some(""),
+        "A cluster member sets this itself. It tells the other nodes that the member has \
+         `delete.topic.enable=false`, or that all of its log directories are cordoned."),
     row("millrace.peer.allow.plaintext", Rule::Boolean, Some("false"),
-        "Whether a secured peer listener also works with nodes that do not authenticate. Use it \
-         only while a running cluster moves to TLS or SCRAM."),
+        "Whether the peer listener works with nodes that do not authenticate, although it is \
+         secured or clients must log in. Use it only while a running cluster moves to TLS or \
+         SCRAM."),
     row("millrace.peer.listener", Rule::Text, None,
         "The `HOST:PORT` on which other nodes reach this one. By default it is the controller \
          listener, or a free port on a node without one."),

@@ -14,7 +14,7 @@ use super::{
     host_name,
     ignored::Ignored,
     layers,
-    lookup::ruling_definition,
+    lookup::{limited_listener, ruling_definition},
     providers::Providers,
     reader::Reader,
     security,
@@ -66,6 +66,7 @@ impl Startup {
         }
         startup.is_secured = !security::secured_listeners(&Reader(&startup.settings)).is_empty();
         for written in all.iter().filter(|it| !providers.is_configured_by(&it.name)) {
+            startup.refuse_plug_in(written)?;
             let has_effect =
                 startup.take(written, &providers)? | startup.take_security(written, &providers)?;
             if !has_effect && limited_listener(&written.name).is_none() {
@@ -74,11 +75,11 @@ impl Startup {
         }
         // These depend on `listeners`, which may be written after them.
         for written in &all {
-            let Some(listener) = limited_listener(&written.name) else { continue };
-            match broker_definition("max.connections").filter(|_| startup.binds(&listener)) {
+            let Some((listener, limit)) = limited_listener(&written.name) else { continue };
+            match broker_definition(limit).filter(|_| startup.binds(&listener)) {
                 Some(definition) => {
                     let given = check(definition, written, &providers)?;
-                    startup.connection_limits.insert(listener, given);
+                    startup.connection_limits.insert((listener, limit), given);
                 }
                 None => ignored.add(written)?,
             }
@@ -185,12 +186,6 @@ impl Startup {
         list("listeners").iter().any(|it| it.split("://").next() == Some(name))
             && !list("controller.listener.names").iter().any(|it| it == name)
     }
-}
-
-/// The listener, in upper case, if `name` is `listener.name.NAME.max.connections`.
-pub(super) fn limited_listener(name: &str) -> Option<String> {
-    let listener = name.strip_prefix("listener.name.")?.strip_suffix(".max.connections")?;
-    Some(listener.to_ascii_uppercase())
 }
 
 /// Settings whose text goes into a broker's registration and into strings of Kafka's protocol.

@@ -42,6 +42,7 @@ pub use plans::{
         ConfigResource, FeatureUpdate, MetaCommand, NewTopic, Outcome, PartitionChange,
         PartitionRefusal, Refusal, TopicRef, UpgradeType,
     },
+    default_replicas::DEFAULT_REPLICATION_FACTOR,
     tier::TierChanges,
 };
 pub(crate) use plans::{

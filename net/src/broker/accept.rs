@@ -28,7 +28,7 @@ use crate::{
     recorder::{Recorder, Refusal},
 };
 
-/// `max.connection.creation.rate`, as the time up to which the rate is used. Listeners share it.
+/// A `max.connection.creation.rate`, as the time up to which the rate is used. Clones share it.
 #[derive(Clone, Default)]
 pub(super) struct CreationRate(Rc<Cell<Duration>>);
 
@@ -41,13 +41,13 @@ impl CreationRate {
     }
 }
 
-/// Accepts on one listener until the shard stops.
+/// Accepts on one listener until the shard stops. The first rate is that of the whole broker.
 pub(super) async fn run<E: Env>(
     shard: Shard<E>,
     listener: Listener,
     index: usize,
     balancer: Rc<RefCell<Balancer>>,
-    rate: CreationRate,
+    [rate, listener_rate]: [CreationRate; 2],
     recorder: Rc<Recorder>,
 ) {
     let mut told_ns = None;
@@ -62,9 +62,11 @@ pub(super) async fn run<E: Env>(
                     close_after_delay(&shard, accepted, wait_ms, &throttled);
                     continue;
                 }
-                let per_second = shard.image().config().connection_limits().per_second;
-                let delay =
-                    rate.delay(per_second, Duration::from_nanos(shard.env().monotonic_ns()));
+                let now = Duration::from_nanos(shard.env().monotonic_ns());
+                let config = shard.image().config().clone();
+                let own = config.listener_creation_rate(&config.listeners[index]);
+                let own = own.map_or(Duration::ZERO, |it| listener_rate.delay(it, now));
+                let delay = rate.delay(config.connection_limits().per_second, now).max(own);
                 if !delay.is_zero() {
                     shard.env().sleep(delay).await;
                 }

@@ -16,6 +16,7 @@ mod peer_address;
 mod registry;
 mod replay;
 mod resources;
+mod restrictions;
 mod route;
 mod shard;
 mod sickness;
@@ -199,6 +200,7 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
             let (status, address) = (setup.options.status.clone(), setup.options.address.clone());
             running.monitor.watch_quorum(status.clone());
             let (control, image) = Control::start(setup, watch.clone(), options.io_backend)?;
+            restrictions::publish(&control, &image);
             let control = running.control.insert(control);
             if !config.cluster.is_broker {
                 return Ok(ready_as_controller(running, &address, image));

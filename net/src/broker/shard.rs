@@ -112,6 +112,8 @@ async fn until_online(shard: &Shard<RealEnv>, plan: &Plan) {
 fn start_accepting(broker: &Broker, plan: &Plan) {
     let sockets = std::mem::take(&mut *plan.sockets.lock().unwrap_or_else(PoisonError::into_inner));
     let (shard, rate) = (&broker.shard, accept::CreationRate::default());
+    let own_rates =
+        Vec::from_iter(plan.config.listeners.iter().map(|_| accept::CreationRate::default()));
     for (node, listeners) in (0..).zip(sockets) {
         let shards = plan.nodes.shards_at(node, shard.count());
         let is_round_robin = plan.config.connection_moves().is_round_robin;
@@ -119,7 +121,8 @@ fn start_accepting(broker: &Broker, plan: &Plan) {
         let balancer = Rc::new(RefCell::new(balancer));
         for (index, listener) in listeners.into_iter().enumerate() {
             let (shards, recorder) = (balancer.clone(), broker.recorder.clone());
-            let task = accept::run(shard.clone(), listener, index, shards, rate.clone(), recorder);
+            let rates = [rate.clone(), own_rates[index].clone()];
+            let task = accept::run(shard.clone(), listener, index, shards, rates, recorder);
             shard.env().spawn(task);
         }
     }

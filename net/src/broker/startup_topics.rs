@@ -6,7 +6,7 @@
 use std::{sync::mpsc, thread, time::Instant};
 
 use millrace_engine::{
-    meta::{MetaCommand, NewTopic, Refusal, writer::Submission},
+    meta::{DEFAULT_REPLICATION_FACTOR, MetaCommand, NewTopic, Refusal, writer::Submission},
     notice,
 };
 
@@ -72,16 +72,22 @@ fn create_one(
     topic: &NewTopic,
     retry_until: Option<Instant>,
 ) -> Option<Result<(), Refusal>> {
+    let config = &plan.config;
+    let is_capped = topic.has_default_replicas() && !config.is_set(DEFAULT_REPLICATION_FACTOR);
     loop {
+        let may_retry = retry_until.is_some_and(|until| Instant::now() < until);
+        let mut topic = topic.clone();
+        // Brokers that are still starting must not lower the default.
+        if may_retry && is_capped && config.cluster.names_other_nodes() {
+            topic.replication_factor = config.default_replication_factor;
+        }
         let (sender, receiver) = mpsc::sync_channel(1);
         let done = Box::new(move |outcome| drop(sender.send(outcome)));
-        plan.meta.enqueue(Submission::of(MetaCommand::CreateTopic(topic.clone()), None, done));
+        plan.meta.enqueue(Submission::of(MetaCommand::CreateTopic(topic), None, done));
         match receiver.recv_timeout(STARTUP_TOPIC_TIMEOUT).ok()? {
             Ok(_) | Err(Refusal::TopicExists(_)) => return Some(Ok(())),
             // The other brokers may still be starting.
-            Err(Refusal::InvalidReplicationFactor(_) | Refusal::Busy(_))
-                if retry_until.is_some_and(|until| Instant::now() < until) =>
-            {
+            Err(Refusal::InvalidReplicationFactor(_) | Refusal::Busy(_)) if may_retry => {
                 thread::sleep(STARTUP_TOPIC_BACKOFF);
             }
             Err(Refusal::Busy(_)) => return None,

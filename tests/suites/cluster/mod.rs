@@ -15,6 +15,7 @@ pub(crate) mod cluster_shapes;
 pub(crate) mod cluster_start;
 mod cluster_verdicts;
 pub(crate) mod controller_listener;
+mod default_replicas;
 mod housekeeping;
 mod many_partitions;
 mod moves_beside_other_tools;

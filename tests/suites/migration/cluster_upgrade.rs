@@ -93,11 +93,12 @@ fn an_old_directory_stays_alone_until_it_is_converted_and_then_grows_to_three_no
     cluster.wait_for_equal_replicas("orders-0", &[1, 2, 3]);
 }
 
-/// A grown cluster keeps the default of one replica, and nothing said so.
+/// The file of a single node often sets the default to one replica.
 #[test]
 fn a_topic_with_one_replica_gets_a_warning_once_the_node_has_grown() {
     let mut cluster = configure();
     enable_cluster(&mut cluster);
+    cluster.nodes().iter_mut().for_each(|node| node.set("default.replication.factor", "1"));
     let server = format!("--bootstrap-server={}", cluster.node(1).address());
     let create = |name: &str, flags: &[&str]| {
         let output = run(&[&["topics", "create", "--topic", name, &server], flags].concat(), "");

@@ -9,6 +9,7 @@ mod larger_hosts;
 mod logging;
 mod memory_and_idle;
 mod monitoring;
+mod restrictions;
 mod server_properties;
 mod small_buffers;
 mod start_and_stop;

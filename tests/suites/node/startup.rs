@@ -151,12 +151,6 @@ fn new_connections_wait_for_the_creation_rate() {
     assert!(start.elapsed() >= Duration::from_secs(1));
 }
 
-#[test]
-fn a_restriction_that_is_not_enforced_is_marked() {
-    let output = run(&["config", "explain", "--set", "create.topic.policy.class.name=a.B"], "");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("class.name (NOT ENFORCED)"));
-}
-
 /// All topics, as `NAME:PARTITIONS:REPLICAS`.
 fn topics_of(broker: SocketAddr) -> Vec<String> {
     let mut admin = Admin::connect(ClientConfig::new(broker.to_string())).expect("a client");

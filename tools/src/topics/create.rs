@@ -71,7 +71,7 @@ impl Create {
         Ok(())
     }
 
-    /// The default of one replica is easy to keep by mistake after a node has grown into a cluster.
+    /// A default of one replica is easy to keep by mistake after a node has grown into a cluster.
     fn warn_in_a_cluster(&self, admin: &mut Admin) {
         let Some(brokers) = broker_count(admin).filter(|count| *count > 1) else { return };
         let (topic, factor) = (&self.topic, brokers.min(USUAL_REPLICAS));

@@ -10,6 +10,7 @@ mod limit_use;
 mod records;
 mod removals;
 mod replicated;
+mod restrictions;
 pub(super) mod schemas;
 pub(super) mod state;
 pub(super) mod tiers;

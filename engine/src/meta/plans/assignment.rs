@@ -2,6 +2,7 @@
 
 use super::{command::Refusal, first_broker::first_number, plan::NewId, shard_balance::ShardLoads};
 use crate::{
+    config::Restriction,
     limits::{PLACEMENT_COUNTED_PARTITIONS_MAX, PLACEMENT_FEW_PARTITIONS, PLACEMENT_IDS_PER_SHARD},
     meta::{
         image::{Image, state::State},
@@ -24,7 +25,8 @@ pub(super) fn check_replication_factor(image: &Image, factor: i16) -> Result<usi
             "Replication factor must be larger than 0, or -1 to use the default value.".to_owned()
         }
         Ok(factor) if usable < registered && (factor > usable || unfenced.is_empty()) => format!(
-            "{unable} {} of the {registered} broker(s) are being decommissioned.",
+            "{unable} {} of the {registered} broker(s) are being decommissioned, or are \
+             cordoned.",
             registered - usable
         ),
         Ok(_) if unfenced.is_empty() => {
@@ -56,7 +58,7 @@ impl State {
         loads.add(id, 0, existing);
         // A few added partitions have little to exchange, so the round may start at any broker.
         let has_choice = !existing.is_empty() && count <= PLACEMENT_FEW_PARTITIONS;
-        let others = image.usable_broker_count().saturating_sub(1);
+        let others = usable_brokers(image).0.len().saturating_sub(1);
         let later_starts = if has_choice { others } else { others.min(1) };
         let round = go_round_brokers(self, (id, count), count + later_starts, factor)?;
         let mut best: Option<((i64, i64), Vec<_>)> = None;
@@ -144,11 +146,11 @@ fn go_round_brokers(
 }
 
 /// The unfenced and the fenced brokers that may get new replicas.
-fn usable_brokers(image: &Image) -> (Vec<NodeId>, Vec<NodeId>) {
+pub(super) fn usable_brokers(image: &Image) -> (Vec<NodeId>, Vec<NodeId>) {
     let mut unfenced = image.unfenced_brokers();
     let mut fenced: Vec<_> = image.brokers().filter(|it| it.is_fenced).map(|it| it.node).collect();
-    for nodes in [&mut unfenced, &mut fenced].into_iter().filter(|_| image.is_replicated()) {
-        nodes.retain(|node| !image.config().cluster.nodes.is_decommissioned(*node));
+    for nodes in [&mut unfenced, &mut fenced] {
+        nodes.retain(|node| image.takes_new_replicas(*node));
     }
     (unfenced, fenced)
 }
@@ -190,7 +192,7 @@ pub(super) fn assign(
     factor: usize,
 ) -> Result<PartitionState, Refusal> {
     check_replicas(image, nodes)?;
-    check_not_decommissioned(image, nodes.iter())?;
+    check_take_replicas(image, nodes.iter())?;
     if nodes.len() != factor {
         return Err(Refusal::InvalidReplicaAssignment(format!(
             "The manual partition assignment includes a partition with {} replica(s), but this is \
@@ -208,26 +210,17 @@ pub(super) fn assign(
 }
 
 /// Checks brokers that are to get a new replica. An operator may wipe a decommissioned one.
-pub(super) fn check_not_decommissioned<'a>(
+pub(super) fn check_take_replicas<'a>(
     image: &Image,
     mut nodes: impl Iterator<Item = &'a NodeId>,
 ) -> Result<(), Refusal> {
-    let states = &image.config().cluster.nodes;
-    match nodes.find(|node| image.is_replicated() && states.is_decommissioned(**node)) {
-        Some(node) => Err(Refusal::InvalidReplicaAssignment(format!(
-            "The assignment includes broker {}, which is decommissioned.",
-            node.0
-        ))),
-        None => Ok(()),
-    }
-}
-
-impl Image {
-    /// The number of online brokers that may get new replicas.
-    #[must_use]
-    pub fn usable_broker_count(&self) -> usize {
-        usable_brokers(self).0.len()
-    }
+    let Some(node) = nodes.find(|node| !image.takes_new_replicas(**node)) else { return Ok(()) };
+    let why = match image.is_restricted(*node, Restriction::Cordoned) {
+        true => "has all of its log directories in cordoned.log.dirs",
+        false => "is decommissioned",
+    };
+    let message = format!("The assignment includes broker {}, which {why}.", node.0);
+    Err(Refusal::InvalidReplicaAssignment(message))
 }
 
 /// Checks the replicas of one partition: each is a registered broker, and is named once. What is

@@ -7,6 +7,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use super::{
     assignment::spread,
+    default_replicas::NEVER_STARTED,
     election::{Election, KnownLogs, Verdict},
     reassignment,
 };
@@ -104,6 +105,22 @@ impl<'a> Decisions<'a> {
         new.number = new.number.max(old.map_or(0, |old| old.number));
         if old != Some(new) && self.image.protocol_level() >= CONTROLLER_RUN_LEVEL {
             self.controller_runs.insert(new.node, new);
+        }
+        if self.brokers.get(&new.node).is_some_and(|it| it.incarnation == NEVER_STARTED) {
+            self.remove_replicas_of(new.node);
+        }
+    }
+
+    /// Takes back the replicas of a voter that was expected to be a broker. They never existed.
+    fn remove_replicas_of(&mut self, node: NodeId) {
+        let image = self.image;
+        for (id, _) in image.topics().flat_map(|topic| partitions_of(topic)) {
+            let current = self.current(id).filter(|it| it.0.replicas.contains(&node));
+            let Some((mut state, _)) = current else { continue };
+            for nodes in [&mut state.replicas, &mut state.adding, &mut state.removing] {
+                nodes.retain(|other| *other != node);
+            }
+            self.change(id, state);
         }
     }
 
@@ -248,7 +265,7 @@ impl<'a> Decisions<'a> {
     /// Gives a topic more replicas as brokers join, up to `wanted`.
     pub(crate) fn grow(&mut self, topic: &Topic, wanted: usize) {
         let is_usable =
-            |node: &NodeId| self.can_lead(*node) && !self.node_states().is_decommissioned(*node);
+            |node: &NodeId| self.can_lead(*node) && self.image.takes_new_replicas(*node);
         let with_space = self.brokers.keys().copied().filter(|node| !self.full.contains(node));
         let brokers: Vec<_> = with_space.filter(is_usable).collect();
         for (id, _) in partitions_of(topic) {
@@ -307,10 +324,13 @@ impl<'a> Decisions<'a> {
         (records, verdicts)
     }
 
-    /// Whether a decommissioned broker has stopped and has no replicas left.
+    /// Whether a broker has no replicas left, and is decommissioned and has stopped, or has turned
+    /// out to be only a controller.
     fn has_retired(&self, broker: &Registration) -> bool {
         let mut partitions = self.image.topics().flat_map(|topic| &topic.partitions);
-        self.node_states().is_decommissioned(broker.node)
+        let is_controller =
+            broker.incarnation == NEVER_STARTED && self.image.controller_run(broker.node).is_some();
+        (is_controller || self.node_states().is_decommissioned(broker.node))
             && self.brokers.get(&broker.node) == Some(broker)
             && (self.liveness)(broker) == Liveness::Dead
             && !partitions.any(|state| state.replicas.contains(&broker.node))

@@ -4,6 +4,7 @@ pub(super) mod assignment;
 mod client_metrics;
 pub(super) mod command;
 pub(crate) mod controller;
+pub(super) mod default_replicas;
 pub(crate) mod election;
 mod features;
 mod first_broker;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    assignment::{check_not_decommissioned, check_replicas},
+    assignment::{check_replicas, check_take_replicas},
     command::{PartitionChange, PartitionRefusal, Refusal},
     election::{Election, KnownLogs},
     plan::{Plan, PlanOutcome},
@@ -58,8 +58,7 @@ impl State {
                 let invalid = |text: &str| PartitionRefusal::InvalidAssignment(text.to_owned());
                 check_replicas(self.image(), replicas).map_err(|it| invalid(it.message()))?;
                 let added = replicas.iter().filter(|node| !state.replicas.contains(node));
-                check_not_decommissioned(self.image(), added)
-                    .map_err(|it| invalid(it.message()))?;
+                check_take_replicas(self.image(), added).map_err(|it| invalid(it.message()))?;
                 if !may_resize && replicas.len() != state.replicas.len() - state.removing.len() {
                     return Err(PartitionRefusal::ReplicationFactorChanged);
                 }

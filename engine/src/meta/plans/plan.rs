@@ -84,8 +84,15 @@ impl State {
         command: &MetaCommand,
         new_id: &mut NewId<'_>,
     ) -> Result<(Vec<MetaRecord>, Outcome), Refusal> {
-        let plan = self.plan_command(command, new_id)?;
         let mut after = self.clone();
+        let mut records = match command.needs_default_replicas() {
+            true => self.image().absent_voters(),
+            false => Vec::new(),
+        };
+        for record in &records {
+            after.apply_record(record).expect("any broker can be registered");
+        }
+        let plan = after.plan_command(command, new_id)?;
         for record in &plan.records {
             after
                 .apply_record(record)
@@ -96,7 +103,8 @@ impl State {
             return Ok((Vec::new(), outcome));
         }
         *self = after;
-        Ok((plan.records, outcome))
+        records.extend(plan.records);
+        Ok((records, outcome))
     }
 
     /// As [`State::execute_command`], for a command that needs at most the one ID `new_id`.
@@ -207,7 +215,7 @@ impl State {
 
     fn replication_factor(&self, new: &NewTopic) -> i16 {
         match new.replication_factor {
-            -1 => self.broker().default_replication_factor,
+            -1 => self.image().default_replication_factor(),
             factor => factor,
         }
     }
@@ -296,9 +304,10 @@ impl State {
                 Refusal::UnknownTopicId(message.to_owned())
             })?,
         };
-        if !self.broker().delete_topic_enable {
-            let message = "Topic deletion is disabled (delete.topic.enable is false).";
-            return Err(Refusal::TopicDeletionDisabled(message.to_owned()));
+        if let Some(NodeId(node)) = self.image().forbidder_of_deletion() {
+            return Err(Refusal::TopicDeletionDisabled(format!(
+                "Topic deletion is disabled (delete.topic.enable is false on node {node})."
+            )));
         }
         self.protect_schemas(topic, "delete")?;
         Ok(Plan::new(MetaRecord::TopicRemoved(topic.id), false, PlanOutcome::Deleted(topic.id)))

@@ -178,7 +178,7 @@ impl State {
         if image.partition_count() + topic.partitions > self.broker().metadata_limits().partitions {
             return Err(Refusal::TooMany("The backup exceeds millrace.max.partitions.".to_owned()));
         }
-        let factor = topic.replication_factor.min(image.usable_broker_count()).max(1);
+        let factor = topic.replication_factor.min(image.established_broker_count()).max(1);
         let factor = i16::try_from(factor).unwrap_or(i16::MAX);
         let mut partitions = self.place(topic.id, topic.partitions, factor)?;
         assert!(topic.leader_epoch.0 > 0, "a restored topic starts above its saved epochs");

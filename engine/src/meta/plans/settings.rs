@@ -8,7 +8,10 @@ use super::{
     plan::{Plan, PlanOutcome, check_lengths, invalid},
 };
 use crate::{
-    config::{self, Change, ConfigError, GroupSettings, NodeStates, Overrides, Scope},
+    config::{
+        self, Change, ConfigError, DynamicSettings, GroupSettings, NodeStates, Overrides,
+        RESTRICTIONS, Scope,
+    },
     limits,
     meta::{
         image::state::State,
@@ -90,15 +93,19 @@ impl State {
     fn plan_broker_settings(
         &self,
         node: Option<NodeId>,
-        overrides: Overrides,
+        mut overrides: Overrides,
         validate_only: bool,
     ) -> Result<Plan, Refusal> {
-        if let Some(other) = node.filter(|node| !self.image().has_broker(*node)) {
+        let is_own = node == Some(self.image().node_id());
+        if let Some(other) = node.filter(|node| !is_own && !self.image().has_broker(*node)) {
             return Err(Refusal::InvalidRequest(format!("Broker {} does not exist.", other.0)));
         }
         check_lengths(&overrides)?;
         let checked = self.broker().check_dynamic(&overrides, node.is_some());
         checked.map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
+        if is_own {
+            self.put_restrictions(&mut overrides)?;
+        }
         let before = self.image().broker_overrides().get(&node);
         let is_same = before.map_or(overrides.is_empty(), |before| *before == overrides);
         let record = MetaRecord::BrokerConfigChanged { node, overrides };

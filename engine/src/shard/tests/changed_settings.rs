@@ -66,7 +66,9 @@ const TABLE: &[(Effect, &str)] = &[
         "log.cleaner.backoff.ms=7 log.cleaner.dedupe.buffer.size=7000000
          log.cleaner.io.buffer.load.factor=0.7 max.connection.creation.rate=7 max.connections=7
          max.connections.per.ip=7 max.connections.per.ip.overrides=a:7
-         listener.name.plaintext.max.connections=7",
+         listener.name.plaintext.max.connections=7 cordoned.log.dirs=*
+         listener.name.plaintext.max.connection.creation.rate=7
+         millrace.schemas.topic.protected=false",
     ),
     (
         Reaches(|shard, _| format!("{:?}", shard.image().share_settings("g"))),
@@ -92,7 +94,7 @@ const TABLE: &[(Effect, &str)] = &[
          leader.replication.throttled.rate leader.replication.throttled.replicas
          millrace.decommissioned.brokers millrace.drained.brokers millrace.removed.voters
          millrace.tier.restore remote.log.delete.on.disable remote.storage.enable
-         errors.deadletterqueue.group.enable",
+         errors.deadletterqueue.group.enable millrace.node.restrictions",
     ),
 ];
 
@@ -160,8 +162,10 @@ fn broker_settings(shard: &Shard<FakeEnv>, _: &str) -> String {
     let image = shard.image();
     let config = image.config();
     format!(
-        "{:?} {:?} {:?}",
+        "{:?} {:?} {:?} {:?} {:?}",
         cleaner_rules(config),
+        config.listener_creation_rate(&config.listeners[0]),
+        (config.is_cordoned(&config.log_dirs[0]), config.protects_schemas()),
         (config.max_connections, config.listener_max_connections(&config.listeners[0])),
         config.connection_limits()
     )

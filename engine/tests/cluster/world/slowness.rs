@@ -47,7 +47,7 @@ impl World {
         for round in 0..OBSERVED_MS / 100 {
             if round % 100 == 10 {
                 let topic = NewTopic::with_defaults(&format!("created-at-{}", self.now_ms));
-                self.submit(Command::CreateTopic(topic));
+                self.submit(Command::CreateTopic(NewTopic { replication_factor: 1, ..topic }));
             }
             for (at, read_ms) in read_ms.iter().enumerate() {
                 self.read_last_record(at, read_ms.clone());

@@ -3,7 +3,7 @@
 //! The response is sent once the move has started, and DescribeLogDirs reports its progress. A node
 //! only moves its own replicas.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::Path};
 
 use millrace_engine::{
     shard::{calls::Call, failure::Failure},
@@ -69,6 +69,9 @@ async fn alter(broker: &Broker, topic: &str, index: i32, path: &str) -> ErrorCod
     let partition = TopicPartition { topic: known.id, partition };
     if !broker.is_asked_about(partition) {
         return ErrorCode::ReplicaNotAvailable;
+    }
+    if image.config().is_cordoned(Path::new(path)) {
+        return ErrorCode::InvalidReplicaAssignment;
     }
     let place = i64::try_from(place).expect("there are few directories");
     match shard.call(partition, Call::MoveTo, place).await {

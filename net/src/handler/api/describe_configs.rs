@@ -7,7 +7,7 @@ use millrace_engine::{
     config::{
         Entry, EntrySource, GroupSettings, MetricsSubscription, Overrides, TopicConfig, ValueType,
     },
-    meta::check_topic_name,
+    meta::{DEFAULT_REPLICATION_FACTOR, check_topic_name},
     types::NodeId,
 };
 
@@ -135,7 +135,16 @@ fn entries_of(
                 .map_err(|error| (ErrorCode::InvalidConfig, error.to_string()))
         }
         BROKER if name.is_empty() => Ok(config.describe_changed_for_all(is_wanted)),
-        BROKER => host_of(broker, name).map(|host| config.describe(host, is_wanted)),
+        BROKER => host_of(broker, name).map(|host| {
+            let mut entries = config.describe(host, is_wanted);
+            // Some clients, such as Debezium, create topics with the value that they read here.
+            if let Some(entry) = entries.iter_mut().find(|it| it.name == DEFAULT_REPLICATION_FACTOR)
+            {
+                entry.value = Some(image.default_replication_factor().to_string());
+                entry.synonyms.iter_mut().take(1).for_each(|it| it.value.clone_from(&entry.value));
+            }
+            entries
+        }),
         BROKER_LOGGER if name.is_empty() => Err(invalid("Broker id must not be empty")),
         BROKER_LOGGER => host_of(broker, name).map(|_| broker_loggers::describe()),
         GROUP if name.is_empty() => Err(invalid("Group name must not be empty")),

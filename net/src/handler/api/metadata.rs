@@ -263,8 +263,14 @@ async fn create(
     image: &mut Arc<Image>,
     name: String,
 ) -> Result<Arc<Topic>, Missing> {
-    let command =
-        MetaCommand::CreateTopic(new_topic(&broker.config, image.usable_broker_count(), &name));
+    let command = MetaCommand::CreateTopic(new_topic(
+        &broker.config,
+        image.established_broker_count(),
+        &name,
+    ));
+    if command.needs_default_replicas() && broker.awaits_default_replicas() {
+        return Err((Wanted::Name(name), ErrorCode::LeaderNotAvailable));
+    }
     let expects_brokers = broker.expects_brokers();
     let outcome = submit(broker, command).await;
     if let Ok(Outcome::TopicCreated(made)) = &outcome {

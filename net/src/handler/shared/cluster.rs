@@ -96,6 +96,11 @@ impl Broker {
         status.is_some_and(|it| it.quorum().members.iter().any(|member| is_new(member.node)))
     }
 
+    /// Whether a topic with the default replication factor must wait for brokers that are starting.
+    pub(in crate::handler) fn awaits_default_replicas(&self) -> bool {
+        self.expects_brokers() && self.image().may_lack_new_brokers()
+    }
+
     /// Whether this node is much slower than the others.
     pub(in crate::handler) fn is_sick(&self) -> bool {
         self.shard.is_sick() || self.quorum.as_ref().is_some_and(SharedStatus::is_sick)

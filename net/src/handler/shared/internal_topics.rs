@@ -43,7 +43,7 @@ pub(in crate::handler) fn may_write(client_id: Option<&str>) -> bool {
     client_id == Some(ADMIN_CLIENT)
 }
 
-/// A topic that is made because somebody asks for it, while so many `brokers` are online.
+/// A topic that is made because somebody asks for it, in a cluster of so many `brokers`.
 pub(in crate::handler) fn new_topic(config: &BrokerConfig, brokers: usize, name: &str) -> NewTopic {
     let mut topic = NewTopic::with_defaults(name);
     let (groups, transactions) = (&config.groups, &config.transactions);
@@ -92,7 +92,7 @@ impl Broker {
     /// The topic may still be missing afterwards, if that fails or takes long.
     pub(in crate::handler) async fn create_internal_topic(&self, name: &str) {
         if self.image().topic(name).is_none() {
-            let topic = new_topic(&self.config, self.image().usable_broker_count(), name);
+            let topic = new_topic(&self.config, self.image().established_broker_count(), name);
             let deadline = Deadline::after(self, limits::OFFSETS_TOPIC_WAIT_MS);
             // Another client may have created it meanwhile, which is as good.
             let _ = submit_within(self, MetaCommand::CreateTopic(topic), deadline).await;

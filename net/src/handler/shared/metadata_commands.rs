@@ -138,6 +138,9 @@ pub(super) async fn carry_out(
     command: MetaCommand,
     deadline_ns: Option<u64>,
 ) -> Carried {
+    while command.needs_default_replicas() && broker.awaits_default_replicas() {
+        broker.shard.env().sleep(STARTUP_POLL).await;
+    }
     let (sender, receiver) = oneshot::channel();
     let published = broker.published.clone();
     // Images are published before their command is answered, so the version read here holds it.

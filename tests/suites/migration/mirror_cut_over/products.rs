@@ -16,6 +16,7 @@ use super::{
 
 const LIMIT: &str = "max.message.bytes";
 const CODEC: &str = "compression.type";
+const ONE_REPLICA: (&str, &str) = ("default.replication.factor", "1");
 
 fn put(side: &Side, topic: &str, key: &str, value: &str) {
     side.admin().produce_batch((topic, 0), &batch((-1, -1), &[(key, value)])).expect("stored");
@@ -23,7 +24,7 @@ fn put(side: &Side, topic: &str, key: &str, value: &str) {
 
 #[test]
 fn a_copy_gets_the_replicas_of_its_source_and_can_be_reassigned() {
-    let mut cluster = Cluster::start_steady(&SETTINGS);
+    let mut cluster = Cluster::start_steady(&[&SETTINGS[..], &[ONE_REPLICA]].concat());
     let rules = Rules { followers: 1, ..Rules::default() };
     let (sides, vendor) = Vendor::before(rules, cluster.bootstrap());
     sides.old.tool("configs alter --topic orders --add-config min.insync.replicas=2", "");
@@ -51,6 +52,22 @@ fn a_copy_gets_the_replicas_of_its_source_and_can_be_reassigned() {
     });
     assert_eq!(sides.new.values(), "a b c d");
     assert_eq!(partitions_at(cluster.brokers()[0], "wide")[0].replicas.len(), 3);
+}
+
+#[test]
+fn a_broker_that_is_down_does_not_lower_the_replicas_of_a_copy() {
+    for (followers, default) in [(0, &[][..]), (2, &[ONE_REPLICA])] {
+        let mut cluster = Cluster::start_steady(&[&SETTINGS[..], default].concat());
+        let rules = Rules { followers, ..Rules::default() };
+        let (sides, _vendor) = Vendor::before(rules, cluster.bootstrap());
+        eventually("the target supports mirrors", || {
+            sides.spawn("check").wait().success().then_some(())
+        });
+        cluster.node(3).kill();
+        cluster.wait_for_brokers();
+        sides.done("run --exit-at-end");
+        assert_eq!(cluster.wait_for(TOPIC, "it exists", |_| true).replicas.len(), 3);
+    }
 }
 
 #[test]

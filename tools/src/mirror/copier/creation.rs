@@ -65,10 +65,10 @@ impl Creation<'_> {
 
     fn create(&mut self, topics: &[&TopicInfo]) -> Result<()> {
         let default = replicas::default_factor(self.target, self.inventory.target());
-        let mut most = self.inventory.target().brokers.len();
+        // The target's metadata lists no broker that is down, so only its refusal lowers this.
+        let mut most = topics.iter().map(|it| replicas::count(it)).max().unwrap_or(0);
         loop {
             match self.create_with(topics, (default, most)) {
-                // A drained broker is listed, but takes no replicas.
                 Err(error)
                     if error.code() == ErrorCode::InvalidReplicationFactor
                         && self.replication_factor.is_none()
