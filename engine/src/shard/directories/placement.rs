@@ -236,17 +236,19 @@ impl<E: Env> Directories<E> {
         Ok(at)
     }
 
-    /// Chooses the log directory for a new partition. It avoids failed disks, then full ones, then
-    /// disks on which this partition has failed more often, then nearly full ones. Creating the
-    /// directory is no test for free space, because it succeeds on a disk that is too full for an
-    /// append.
+    /// Chooses the log directory for a new partition. It avoids failed disks, then cordoned ones,
+    /// then full ones, then disks on which this partition has failed more often, then nearly full
+    /// ones. Creating the directory is no test for free space, because it succeeds on a disk that
+    /// is too full for an append.
     async fn emptiest_directory(&self, partition: TopicPartition) -> usize {
         let fullness = self.fullness().await;
         let locations = self.context.directories().iter().enumerate();
         let healthy = locations.filter(|(_, directory)| !directory.has_failed());
-        let candidates = healthy.map(|(at, _)| {
+        let image = self.context.image();
+        let candidates = healthy.map(|(at, directory)| {
+            let is_cordoned = image.config().is_cordoned(&directory.path);
             let tries = self.unopened.tries_in(at, partition);
-            (at, (fullness[at] == Fullness::Full, tries, fullness[at]))
+            (at, (is_cordoned, fullness[at] == Fullness::Full, tries, fullness[at]))
         });
         self.context.disk_use().choose(partition, candidates)
     }
