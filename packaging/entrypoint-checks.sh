@@ -103,6 +103,14 @@ check_volumes() {
     start -v "at${path//\//-}:$path"
     [ "$(inside millrace topics list)" = kept ]
   done
+  # Compose passes the image's anonymous volume on to the next container, as this named one is.
+  for path in /var/lib/kafka/data /bitnami/kafka/data /tmp/kraft-combined-logs /tmp/first,/tmp/second; do
+    start -v own:/var/lib/millrace -e KAFKA_LOG_DIRS=$path
+    has_not_logged "is not on a volume"
+    inside millrace topics create kept --partitions 2 > /dev/null
+    start -v own:/var/lib/millrace -e KAFKA_LOG_DIRS=$path
+    [ "$(inside millrace topics list)" = kept ]
+  done
   start -v at-kafka-data:/kafka/data -v empty:/var/lib/kafka/data
   [ "$(inside millrace topics list)" = kept ]
   has_logged "the volume at /var/lib/kafka/data is not used"

@@ -13,7 +13,7 @@ mount_of() {
   findmnt --noheadings --first-only --output "${2:-TARGET}" --target "$dir"
 }
 
-has_data() { [ -n "$(find -H "$1" -mindepth 1 -maxdepth 1 ! -name lost+found 2> /dev/null)" ]; }
+has_data() { [ -n "$(find -H "$1" -mindepth 1 -maxdepth 1 ! -name lost+found ! -name log-dirs 2> /dev/null)" ]; }
 
 # Prints the data paths of other images that are on a volume.
 mounted_data_paths() {
@@ -37,6 +37,28 @@ default_log_dir() {
     if [ -e "$dir/millrace.meta" ]; then echo "$dir" && return; fi
   done
   echo "${mounted[0]:-$own_data_path}"
+}
+
+# Replaces the log directory $1 by a link into the image's volume, if it would be lost with the container.
+# A second VOLUME would cover only one path, and would hide the data of a volume at the path above it.
+keep_on_volume() {
+  local dir kept
+  dir=$(realpath -m -- "$1")
+  kept=$own_data_path/log-dirs$dir
+  if [ "$(mount_of "$dir")" != / ] || [ "$(mount_of $own_data_path)" = / ]; then return; fi
+  # The working directory, /tmp and a directory with mounts in it must stay where they are.
+  if [[ $PWD/ == "${dir%/}"/* ]] || [ -k "$dir" ] || findmnt -nl -o TARGET | grep -F "$dir/" > /dev/null; then return; fi
+  # Only the owner can replace a directory in /tmp.
+  { mkdir -p "$dir" && [ -w "${dir%/*}/" ] && [[ ! -k ${dir%/*}/ || -O $dir || $UID = 0 ]] &&
+    mkdir -p "$kept"; } 2> /dev/null || return 0
+  # As with a VOLUME, what the image or a formatting step has put there only fills an empty one.
+  if ! has_data "$kept"; then
+    rm -rf "$kept.new"
+    cp -R "$dir" "$kept.new"
+    mv -T "$kept.new" "$kept"
+  fi
+  rmdir "$dir" 2> /dev/null || mv -T "$dir" "$dir.unused"
+  ln -s "$kept" "$dir"
 }
 
 check_log_dir() {
