@@ -97,11 +97,17 @@ impl Mount {
     /// A btrfs of `mib` MiB, 110 at least; `None` where nothing here can make one.
     #[must_use]
     pub fn btrfs(mib: u64) -> Option<Self> {
+        Self::btrfs_with(mib, &[])
+    }
+
+    /// The same with these options of `mkfs.btrfs`.
+    #[must_use]
+    pub fn btrfs_with(mib: u64, options: &[&str]) -> Option<Self> {
         let mut make = Command::new("mkfs.btrfs");
         let there = make.arg("--version").stdout(Stdio::null()).status().is_ok();
         has(there, "mkfs.btrfs").then(|| {
             let mut make = Command::new("mkfs.btrfs");
-            make.arg("-q");
+            make.arg("-q").args(options);
             Self::image(mib, make)
         })
     }

@@ -187,7 +187,7 @@ impl Disk for RealDisk {
                 check_path(path)?;
             }
             if may_be_btrfs {
-                let _best_effort = super::copy_on_write::disable(&file);
+                let _best_effort = super::copy_on_write::disable(&file, path);
             }
             if needs_lock {
                 // If another program's lock is in the way, that lock keeps e4defrag out instead.

@@ -102,7 +102,7 @@ impl Files for Host {
         };
         let file = options.open(path)?;
         if how == Opening::Private {
-            let _best_effort = copy_on_write::disable(&file);
+            let _best_effort = copy_on_write::disable(&file, path);
         }
         Ok(Box::new(file))
     }
