@@ -32,6 +32,9 @@ pub use self::work::{RecentWork, Work};
 pub(crate) use bypass::Bypass;
 pub use election::ElectionWait;
 
+/// A log directory has this file once it belongs to a node.
+pub(crate) const IDENTITY_FILE_NAME: &str = "millrace.meta";
+
 /// A log directory has this file once it has been online in a cluster.
 pub(crate) const RUN_FILE_NAME: &str = "millrace.run";
 

@@ -152,6 +152,9 @@ impl DevCluster {
     fn start(&self, id: u16) -> Outcome<Node> {
         let folder = self.data_dir.join(format!("node-{id}"));
         let (settings, log) = (folder.join("server.properties"), folder.join("server.log"));
+        if !folder.exists() {
+            millrace_engine::io::file::check_mounted(&folder).map_err(about(&folder))?;
+        }
         fs::create_dir_all(&folder).map_err(about(&folder))?;
         let data = path::absolute(folder.join("data")).map_err(about(&folder))?;
         let registry = self.registry_address(id);

@@ -20,6 +20,7 @@ use crate::{
         BIND_RETRIES, BIND_RETRY_INTERVAL, DESCRIPTORS_MIN, DESCRIPTORS_PER_SHARD,
         FREE_DISK_MIN_BYTES,
     },
+    types::IDENTITY_FILE_NAME,
 };
 
 /// Name of the lock file in a data directory; Kafka's.
@@ -157,6 +158,14 @@ impl DataDir {
 /// process, and checks that it can be written to. Blocks; call it before shards run.
 pub fn data_dir(path: &Path) -> Result<DataDir> {
     let explain = |error: &io::Error| explain_dir(path, error);
+    if let Err(error) = file::check_mounted(path) {
+        let text = format!("log directory {}: {error}", path.display());
+        // A node that has its data here has not mistaken the place.
+        if !path.join(IDENTITY_FILE_NAME).exists() {
+            return Err(failed(text));
+        }
+        crate::notice!("millrace: {text}");
+    }
     file::create_data_dir(path).map_err(|error| explain(&error))?;
     let lock = OpenOptions::new()
         .create(true)

@@ -16,6 +16,7 @@ use std::{
 use millrace_engine::io::{
     bucket::{BucketError, Condition, Object, Page, Version},
     buf::Slice,
+    file::check_mounted,
 };
 
 use super::Outcome;
@@ -61,7 +62,7 @@ impl Directory {
             let is_copy = || fs::read_dir(&self.root).is_ok_and(|all| all.flatten().any(is_backup));
             if let Some(error) = fs::metadata(self.root.join(SCRATCH)).err().filter(|_| !is_copy())
             {
-                return Err(failed(error));
+                return Err(failed(check_mounted(&self.root).err().unwrap_or(error)));
             }
         }
         Ok(found)
@@ -105,6 +106,9 @@ impl Directory {
     fn prepare(&self) -> io::Result<()> {
         if self.was_found.load(Ordering::Relaxed) {
             return Ok(());
+        }
+        if !self.root.join(SCRATCH).try_exists()? {
+            check_mounted(&self.root)?;
         }
         fs::create_dir_all(self.root.join(SCRATCH))?;
         for entry in fs::read_dir(self.root.join(SCRATCH))?.flatten() {

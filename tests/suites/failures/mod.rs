@@ -1,5 +1,6 @@
 //! Kills, full and hung disks, corrupt and missing files, and an operator's mistakes.
 
+mod btrfs_checksums;
 mod changed_directories;
 mod changed_files;
 mod cluster_damage;
@@ -16,4 +17,5 @@ mod missing_start;
 mod set_aside;
 mod sick_nodes;
 mod slow_disks;
+mod unmounted_volumes;
 mod wrong_nodes;

@@ -10,6 +10,7 @@ mod copy_on_write;
 mod directory;
 mod disk;
 mod held;
+mod mount_points;
 mod open_file;
 pub(crate) mod plain;
 mod queue;
@@ -23,6 +24,7 @@ pub use self::{
     ballast::keep_ballast,
     disk::RealDisk,
     held::HeldDirectory,
+    mount_points::check_mounted,
     open_file::RealFile,
     read_only::{ReadOnlyDisk, ReadOnlyFile},
     reserve::{adjust_reserve, release_reserve_if_full},

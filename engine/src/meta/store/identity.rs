@@ -5,11 +5,11 @@
 
 use crate::{
     crc::crc32c,
-    types::{NodeId, uuid_text},
+    types::{IDENTITY_FILE_NAME, NodeId, uuid_text},
 };
 
 /// Name of the file in a data directory.
-pub(in crate::meta) const FILE_NAME: &str = "millrace.meta";
+pub(in crate::meta) const FILE_NAME: &str = IDENTITY_FILE_NAME;
 /// Name of the file by which Apache Kafka marks a formatted directory. Scripts test for it.
 pub(super) const KAFKA_FILE_NAME: &str = "meta.properties";
 /// The first line of that file if Millrace has written it.

@@ -29,7 +29,7 @@ use crate::{
     error::{Error, Kind, Result},
     io::{
         file::{
-            EssentialFile,
+            EssentialFile, check_mounted,
             plain::{Opening, PlainFile, files},
         },
         health::DiskHealth,
@@ -413,6 +413,9 @@ pub(super) struct Lock {
 /// Makes `dir` if need be, takes its lock, and makes the names in it durable; another process that
 /// has the lock is an error.
 pub(super) fn lock(dir: &Path, health: &DiskHealth) -> Result<Lock> {
+    if !files().exists(&dir.join(identity::FILE_NAME)).unwrap_or(true) {
+        check_mounted(dir).map_err(|error| failed(dir, &error))?;
+    }
     create_dir(dir, health)?;
     let path = dir.join(LOCK_FILE);
     let file = files().open(&path, Opening::Any).map_err(|error| failed(&path, &error))?;
