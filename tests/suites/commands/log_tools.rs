@@ -84,6 +84,7 @@ fn all_files_of_a_dead_broker_are_read_and_none_is_changed() {
     let stats = log(&["stats", "--json"], &dir, 0);
     assert!(stats.contains(r#""log_end_offset":26,"segments":3"#), "{stats}");
     let files = before.iter().map(|it| &it.1).filter(|it| !it.ends_with("partition.metadata"));
+    let files = files.filter(|it| it.extension().is_none_or(|extension| extension != "topic"));
     let all: String = files.map(|file| log(&["dump", "--records"], file, 0)).collect();
     assert_eq!(all.matches("| offset: ").count(), 26);
     for part in [r#"payload: "\n""#, "offset: 11 position: 100", "endOffset: 20", "durableEnd: 25"]

@@ -308,6 +308,45 @@ fn a_directory_that_was_copied_twice_serves_its_current_records() {
 }
 
 #[test]
+fn a_directory_that_was_copied_twice_serves_no_records_of_a_deleted_topic() {
+    let mut broker = started(without_journal(Options::default()), 4);
+    let (folder, dir) = (fresh_folder("copy"), broker.data_dir().to_owned());
+    let copy = folder.path().join("data");
+    let copy_all = || shell(r#"until cp -a "$1/." "$2"; do :; done"#, &[&dir, &copy]);
+    copy_all();
+    connect(&broker).delete_topic("t").expect("deleted");
+    connect(&broker).create_topic("t", 4).expect("created");
+    assert!(broker.stop(Signal::Terminate).0.success());
+    copy_all();
+    let mut moved = Broker::start(on(&copy).with_shards(1));
+    assert!(connect(&moved).end_offset("t", 0).is_err(), "{}", moved.log());
+    moved.stop(Signal::Terminate);
+    assert!(moved.log().contains("`rsync --delete`"), "{}", moved.log());
+    shell(r#"rm -r "$1""#, &[&copy]);
+    copy_all();
+    moved.restart();
+    assert_eq!(connect(&moved).produce("t", 0, b"new").expect("acknowledged"), 0);
+}
+
+#[test]
+fn a_startup_completes_a_deletion_but_keeps_a_deleted_partition_that_was_put_back() {
+    for (left, strays) in [("t-1 millrace.partitions", 0), ("t-1", 1)] {
+        let mut broker = started(Options::default(), 4);
+        let (folder, dir) = (fresh_folder("saved"), broker.data_dir().to_owned());
+        assert!(broker.stop(Signal::Terminate).0.success());
+        shell(&format!(r#"cd "$1"; cp -a {left} "$2""#), &[&dir, folder.path()]);
+        broker.restart();
+        connect(&broker).delete_topic("t").expect("deleted");
+        assert!(broker.stop(Signal::Terminate).0.success());
+        shell(r#"cp -a "$2"/* "$1""#, &[&dir, folder.path()]);
+        broker.restart();
+        let names = fs::read_dir(&dir).expect("listed").flatten().map(|it| it.file_name());
+        assert_eq!(names.filter(|it| it.to_string_lossy().ends_with("-stray")).count(), strays);
+        assert!(!dir.join("t-1").exists());
+    }
+}
+
+#[test]
 fn health_names_a_corrupt_partition_of_a_single_node() {
     let mut broker = started(Options::default(), 2);
     broker.stop(Signal::Terminate);

@@ -447,15 +447,38 @@ async fn is_foreign<D: Disk>(
     base: Offset,
     (file, runs): (&D::File, &[Run]),
 ) -> io::Result<bool> {
-    let Some(first) = runs.first().filter(|run| run.position == 0) else { return Ok(false) };
     let start = file.read_at(0, batch::HEADER_BYTES).await?.to_vec();
-    if is_zero(&start) || first.bytes.starts_with(&start) {
+    let first = runs.first().filter(|run| run.position == 0);
+    if is_zero(&start) || first.is_some_and(|run| run.bytes.starts_with(&start)) {
         return Ok(false);
     }
     let mut names = disk.list(dir).await?;
     names.retain(|name| *name != file_name(base, LOG_SUFFIX));
     let is_recycled = names.contains(&file_name(base, RECYCLE_GUARD_SUFFIX));
-    Ok(!is_recycled && prepared_file(&names, base).is_some())
+    if is_recycled || prepared_file(&names, base).is_none() {
+        return Ok(false);
+    }
+    Ok(first.is_some() || starts_otherwise(disk, dir, base, &start).await?)
+}
+
+/// Whether any journal file has other bytes than `start` for the start of the segment at `base`.
+async fn starts_otherwise<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    base: Offset,
+    start: &[u8],
+) -> io::Result<bool> {
+    let directory = dir.parent().expect("a partition is in a log directory");
+    let names = disk.list(directory).await?;
+    for name in names.iter().filter(|it| is_journal_name(it) && !names.contains(&missed_name(it))) {
+        let file = disk.read_file(&directory.join(name), JOURNAL_BYTES_MAX).await?;
+        let entries = Header::decode(&file).into_iter().flat_map(|it| it.live_entries(&file));
+        let mut own = entries.filter(|it| dir.ends_with(it.directory) && it.base == base);
+        if own.any(|it| it.position == 0 && !it.bytes.starts_with(start)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns whether the log's own segment exists.

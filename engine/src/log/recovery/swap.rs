@@ -6,7 +6,8 @@ use crate::{
     io::{Disk, OpenMode},
     limits::SMALL_FILE_CAP_BYTES,
     log::format::{
-        names::{CLEANED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, file_name},
+        files::read_rebuildable,
+        names::{CLEANED_SUFFIX, LOG_SUFFIX, SEAL_SUFFIX, SWAP_SUFFIX, file_name},
         scan::{DenseFrom, Scanner},
         seal_record::SealRecord,
         swap_record::{self, ROLL_BACK, SwapRecord},
@@ -34,8 +35,23 @@ pub(super) async fn redo<D: Disk>(disk: &D, dir: &Path, base: Offset) -> io::Res
         );
         return Err(io::Error::new(io::ErrorKind::InvalidData, text));
     };
+    if is_outdated(disk, dir, &record.seal).await? {
+        disk.remove_file(&path).await?;
+        return disk.sync_dir(dir).await;
+    }
     check(disk, dir, &record).await?;
     swap_record::promote(disk, dir, &record).await
+}
+
+/// Whether the sealed segment of that name has all offsets of the `new` one, and reaches further or
+/// is smaller. The swap is then needless. It would undo a later compaction if the directory was
+/// copied over an older copy of itself that has caught the swap file.
+async fn is_outdated<D: Disk>(disk: &D, dir: &Path, new: &SealRecord) -> io::Result<bool> {
+    let path = |suffix| dir.join(file_name(new.base, suffix));
+    let bytes = read_rebuildable(disk, &path(SEAL_SUFFIX), SMALL_FILE_CAP_BYTES).await?;
+    let Some(found) = bytes.and_then(|it| SealRecord::decode(&it)) else { return Ok(false) };
+    let is_later = found.end > new.end || (found.end == new.end && found.size < new.size);
+    Ok(is_later && disk.file_length(&path(LOG_SUFFIX)).await.is_ok_and(|it| it == found.size))
 }
 
 /// Refuses new batches that are not all there and whole: once they have their name, the old ones

@@ -853,3 +853,32 @@ fn a_swap_whose_files_are_damaged_is_refused_and_nothing_is_changed() {
     }
     assert!(refused > 20 && finished == refused, "{refused} refused");
 }
+
+/// A copy of the directory is overwritten by a later one, and keeps the files that this lacks.
+#[test]
+fn a_swap_from_an_older_copy_undoes_no_later_compaction() {
+    let world = World::fresh();
+    let log = updated(&world, &compacted());
+    let cleaning = log.clone();
+    world.sim.env().spawn(async move { _ = cleaning.compact(&LIMITS).await });
+    while !world.sim.disk().names(dir()).iter().any(|name| name.ends_with(".swap")) {
+        assert!(world.sim.run(1), "a cleaning swaps");
+    }
+    let older = world.files();
+    world.sim.advance(Duration::from_secs(1));
+    for _ in 0..2 {
+        append_keys(&world, &log, "g");
+        end_segment(&world, &log);
+        append_keys(&world, &log, "h");
+        compact(&world, &log);
+    }
+    let before = shown(&world, &log);
+    world.close(&log);
+    let disk = world.sim.disk();
+    for (name, bytes) in older.into_iter().filter(|it| disk.content(&file(&it.0)).is_none()) {
+        disk.edit(&file(&name), |it| *it = bytes);
+    }
+    let (log, report) = world.open(&compacted());
+    assert_eq!(report.damage, Vec::<String>::new());
+    assert_eq!(shown(&world, &log), before);
+}

@@ -12,13 +12,14 @@ use crate::{
     error::Kind,
     io::{
         Disk, DiskFile,
-        buf::Pool,
+        buf::{Chain, Pool, Slice, TailBuf},
         fake::{FakeEnv, FaultPoint, Sim},
     },
     log::{
         AppendError, JournalOptions, Log, Settings, Volume,
         format::{
             frame::Format,
+            journal::{Entry, HEADER_BYTES, Header, Order, file_name},
             loss_marker::{LossMarker, RUN_FILE_NAME},
         },
         is_journal_name, replay_journals,
@@ -330,6 +331,34 @@ fn a_file_that_takes_the_name_of_a_prepared_segment_is_not_overwritten() {
         assert_eq!(sim.disk().content(&file(SEGMENT)).as_deref(), Some(restored));
         let is_aside = |path: &PathBuf| path.to_string_lossy().contains("unreplayed");
         assert!(sim.disk().files().iter().any(is_aside));
+    }
+}
+
+#[test]
+fn such_a_file_is_not_overwritten_by_the_entries_of_a_second_journal_file() {
+    for ids in [[1, 2], [2, 1]] {
+        let world = World::fresh();
+        let (log, _) = world.open(&Settings::default());
+        log.prepare_first_file();
+        world.sim.advance(Duration::from_secs(1));
+        let sim = world.sim.kill(SEED);
+        sim.disk().edit(&file(SEGMENT), |bytes| *bytes = vec![7; 5_000]);
+        let batch = super::batch(&[b"only in a journal"], 0, &BatchOptions::default()).1;
+        let bytes = Chain::from(Slice::copy_of(&batch));
+        let directory = super::dir().file_name().and_then(|it| it.to_str()).expect("a name");
+        for (id, position) in ids.into_iter().zip([0, 1_000]) {
+            let (header, order) =
+                (Header::new(id, false), Order { sequence: 1, ..Order::default() });
+            let entry = Entry { order, directory, base: Offset(0), position, bytes: &bytes };
+            let mut record = TailBuf::unpooled(HEADER_BYTES);
+            header.encode_record([entry].into_iter(), &mut record);
+            let content = [&header.encode(0)[..], &record[..]].concat();
+            sim.disk().edit(&Path::new(ROOT).join(file_name(id)), |it| *it = content);
+        }
+        replay(&sim).expect("replayed");
+        assert_eq!(sim.disk().content(&file(SEGMENT)), Some(vec![7; 5_000]));
+        let is_aside = |path: &&PathBuf| path.to_string_lossy().contains("unreplayed");
+        assert_eq!(sim.disk().files().iter().filter(is_aside).count(), 2);
     }
 }
 

@@ -7,6 +7,7 @@ mod partition_list;
 mod placement;
 pub(super) mod set_aside;
 pub(super) mod strays;
+mod topic_marker;
 
 use std::rc::Rc;
 

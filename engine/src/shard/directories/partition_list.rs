@@ -141,6 +141,12 @@ impl<E: Env> PartitionList<E> {
         is_complete
     }
 
+    /// Whether a partition of `topic` is listed.
+    pub(super) fn has_topic(&self, topic: TopicId) -> bool {
+        let first = TopicPartition { topic, partition: PartitionIndex(0) };
+        self.stored.borrow().partitions.range(first..).next().is_some_and(|it| it.topic == topic)
+    }
+
     /// Whether the previous run has left a list, and it lacks this partition.
     pub(in crate::shard) fn is_unlisted(&self, id: TopicPartition) -> bool {
         let list = self.stored.borrow();

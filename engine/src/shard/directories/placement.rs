@@ -11,6 +11,7 @@ use super::{
     Directories,
     identity::{self, Found},
     interrupted_moves::Moved,
+    topic_marker,
 };
 use crate::{
     error::{Error, Kind, Result},
@@ -62,6 +63,9 @@ impl<E: Env> Directories<E> {
             locations = self.search_directories(name, partition).await?;
         }
         if let Some(at) = locations.own {
+            let directory = &self.context.directories()[at];
+            topic_marker::check(&directory.disk, &directory.path.join(name), partition.topic)
+                .await?;
             self.leave_moved(&locations.moved).await;
             return Ok(at);
         }
@@ -233,6 +237,7 @@ impl<E: Env> Directories<E> {
         directory.disk.create_dir(&path).await.map_err(failed)?;
         let (file, text) = (identity::path_in(&path), partition_metadata::text_of(partition.topic));
         directory.disk.write_file(&file, text.as_bytes()).await.map_err(failed)?;
+        topic_marker::create(&directory.disk, &path, partition.topic).await;
         Ok(at)
     }
 

@@ -2,8 +2,9 @@
 //! renamed to `<topic>-<partition>.<topic id>-stray` and kept. A stray gets its name back if its
 //! topic returns, for example after the metadata log is restored from a backup.
 //!
-//! Missing metadata does not prove that a topic was deleted. A cluster member deletes a directory
-//! here only if it has seen the record that deleted the topic. A single node deletes nothing here.
+//! Missing metadata does not prove that a topic was deleted. A node deletes a directory here only
+//! if it has seen the record that deleted the topic. A single node must also still list the topic's
+//! partitions, which shows that the deletion was interrupted, and that nobody has put them back.
 
 use std::path::Path;
 
@@ -47,7 +48,7 @@ impl<E: Env> Directories<E> {
 
     fn is_deleted(&self, topic: TopicId) -> bool {
         let image = self.context.image().clone();
-        image.is_replicated() && image.has_deleted(topic)
+        image.has_deleted(topic) && (image.is_replicated() || self.list.has_topic(topic))
     }
 
     async fn delete_stray(&self, at: usize, path: &Path) -> Result<()> {

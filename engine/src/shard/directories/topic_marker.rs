@@ -1,0 +1,40 @@
+//! The empty file `<topic ID>.topic` in a partition's directory.
+//!
+//! If a directory is copied over that of an earlier topic with the same name, `partition.metadata`
+//! is replaced, but the earlier topic's segments stay and could be served. So does its marker.
+
+use std::path::Path;
+
+use crate::{
+    error::{Error, Kind, Result},
+    io::{Disk, OpenMode},
+    types::TopicId,
+};
+
+const SUFFIX: &str = ".topic";
+
+/// Marks `dir` as a directory of `topic`. A marker that a full disk or a power cut has prevented
+/// is created by the next startup.
+pub(super) async fn create<D: Disk>(disk: &D, dir: &Path, topic: TopicId) {
+    let _best_effort = disk.open(&dir.join(format!("{topic}{SUFFIX}")), OpenMode::Write).await;
+}
+
+/// Refuses a directory of `topic` that has files of another topic, and marks one that is unmarked.
+pub(super) async fn check<D: Disk>(disk: &D, dir: &Path, topic: TopicId) -> Result<()> {
+    let names = disk.list(dir).await;
+    let names = names.map_err(|error| Error::from_io(&dir.display().to_string(), &error))?;
+    let own = format!("{topic}{SUFFIX}");
+    if let Some(other) = names.iter().find(|it| it.ends_with(SUFFIX) && **it != own) {
+        let text = format!(
+            "{} has files of another topic with the same name, so it was probably copied over an \
+             older copy; copy it again with `rsync --delete`, or remove {other} from it to serve \
+             all its records as this topic's; nothing was changed",
+            dir.display()
+        );
+        return Err(Error::new(Kind::Corrupt, text));
+    }
+    if !names.contains(&own) {
+        create(disk, dir, topic).await;
+    }
+    Ok(())
+}
