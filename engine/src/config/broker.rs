@@ -287,6 +287,12 @@ impl BrokerConfig {
         super::state_limits::read(&Reader(&self.settings), memory_bytes, shards, directories)
     }
 
+    /// `millrace.clock.grace.ms`.
+    #[must_use]
+    pub fn clock_grace_ms(&self) -> i64 {
+        Reader(&self.settings).number("millrace.clock.grace.ms")
+    }
+
     /// Whether `millrace.forgotten.files` gives up this partition directory or journal file.
     #[must_use]
     pub fn forgets_file(&self, name: &str) -> bool {

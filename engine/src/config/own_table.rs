@@ -46,6 +46,10 @@ pub(super) const OWN: &[Definition] = &[
         "Validate every record of every produced batch, as Apache Kafka does, and refuse a batch \
          that a standard consumer cannot read. With false, the broker saves the CPU time for \
          decompression, but a faulty producer can store a batch that stops every consumer."),
+    row("millrace.clock.grace.ms", Rule::Integer(Long, 0, 1 << 40), Some("86400000"),
+        "A startup cannot tell a pause of over five minutes from a clock that is ahead. Until the \
+         node has run for this long, it expires nothing that only the pause has made old. 0 \
+         trusts the clock at once."),
     row("millrace.cluster.enable", Rule::OneOf(&["auto", "true", "false"]), Some("auto"),
         "Whether new log directories become those of a cluster member. With `auto` they do if the \
          settings name a quorum that Kafka would start. `true` also converts the directories of a \

@@ -174,6 +174,12 @@ pub(crate) const SCRUB_RATE_POLL: Duration = Duration::from_secs(1);
 /// Largest jump ahead of the wall clock that retention and compaction follow, in milliseconds.
 pub const CLOCK_JUMP_GUARD_MS: i64 = 300_000;
 
+/// How often a node stores the time. It is well below that jump, so a restart is not taken for one.
+pub(crate) const CLOCK_RECORD_INTERVAL_MS: u64 = 60_000;
+
+/// The most startups whose gaps in the clock wait for their own grace periods.
+pub(crate) const CLOCK_GAPS_MAX: usize = 64;
+
 /// Longest flush that the operator does not hear of.
 pub const FLUSH_BUDGET: Duration = Duration::from_millis(500);
 

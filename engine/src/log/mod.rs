@@ -50,8 +50,8 @@ pub(crate) use format::adoption::{adoption, resumption};
 pub(crate) use format::frame::{FRAME_BYTES, Format};
 pub(crate) use format::loss_marker::{LossMarker, RUN_FILE_NAME};
 pub use format::{
-    journal::is_journal_name, journal_manifest::is_journal_manifest_name, names::name_aside,
-    scan::REMEDY,
+    clock_record::ClockRecord, journal::is_journal_name,
+    journal_manifest::is_journal_manifest_name, names::name_aside, scan::REMEDY,
 };
 pub use handle::Log;
 pub(crate) use maintenance::delete::{corrupt_name, deleted_name, stray_name};

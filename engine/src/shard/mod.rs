@@ -67,7 +67,7 @@ pub use self::{
         fetch_watch::{FetchStatistics, FetchWatch, Pending},
         limit_use, load, query, reads,
     },
-    background::scrubber::Scrubber,
+    background::{clock_record::keep_clock_record, scrubber::Scrubber},
     context::{disk_use::DiskUse, log_directory::LogDirectory},
     delivery::{
         receipt::{DownloadBudget, Receipt},

@@ -347,6 +347,11 @@ impl Coordinator {
     }
 
     fn abort_timed_out(&mut self, now: Now, out: &mut Actions) {
+        // A clock that was ahead must not keep a transaction open until that time has come.
+        for id in self.timers.started_after(now.wall_ms + crate::limits::CLOCK_JUMP_GUARD_MS) {
+            let next = Transaction { started_ms: now.wall_ms, ..self.transactions[&id].clone() };
+            self.set(&id, Some(next));
+        }
         for id in self.timers.timed_out(now.wall_ms) {
             self.store(now, &id, self.transactions[&id].fence(true), out);
             out.timed_out.push(id);

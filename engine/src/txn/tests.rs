@@ -269,3 +269,17 @@ fn expiry_visits_only_expired_ids_and_in_steps() {
     }
     assert_eq!(steps, [1_000, 250]);
 }
+
+#[test]
+fn a_transaction_that_began_under_a_clock_that_was_ahead_times_out() {
+    let mut rig = Rig::new(0);
+    rig.now.wall_ms = 30 * 86_400_000;
+    rig.add(producer(1, 0), 1).expect("added");
+    let mut coordinator = rig.load();
+    for (ms, aborts) in [(0_u64, 0), (4_000, 0), (60_000, 1)] {
+        rig.now = Now { monotonic_ms: ms, wall_ms: ms.cast_signed(), jumped_ms: 0 };
+        let actions = coordinator.wake(rig.now);
+        rig.carry_out(&mut coordinator, actions);
+        assert_eq!(rig.markers.len(), aborts);
+    }
+}

@@ -56,6 +56,12 @@ impl Timers {
         up_to(&self.ongoing, now_ms)
     }
 
+    /// One step's part of the open transactions that have started after `at_ms`.
+    pub(super) fn started_after(&self, at_ms: i64) -> Vec<Arc<str>> {
+        let later = self.open.iter().rev().take_while(|it| it.0 > at_ms);
+        later.take(TRANSACTIONAL_IDS_EXPIRED_AT_ONCE).map(|it| it.1.clone()).collect()
+    }
+
     /// One step's part of the IDs that have been idle since `at_ms`.
     pub(super) fn idle_since(&self, at_ms: i64) -> Vec<Arc<str>> {
         up_to(&self.idle, at_ms)

@@ -10,6 +10,7 @@ mod balance;
 mod control;
 mod controller_clients;
 mod directory_watch;
+mod last_run;
 mod limit_warnings;
 mod member;
 mod peer_address;
@@ -49,7 +50,7 @@ use millrace_engine::{
         rates::NodeRates,
         runtime::{MemoryScale, RuntimeOptions, Shards, run_shards},
     },
-    log::JournalOptions,
+    log::{ClockRecord, JournalOptions},
     meta::{Image, MetaHandle, writer},
     quota,
     shard::{OfflinePartitions, Recovered, Scrubber, message::ShardMessage},
@@ -109,6 +110,8 @@ struct Plan {
     cache: Option<Arc<CacheBudget>>,
     /// One for each directory of `log.dirs`, or none if journals are turned off.
     journals: Vec<JournalOptions>,
+    /// What the previous run knew of the time. A new node has none.
+    last_run: Option<ClockRecord>,
     /// The store of tiered storage, if one is set.
     store: Option<Store>,
     last_uploads: Arc<tiering::LastUploads>,
@@ -217,6 +220,7 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
         memory_bytes: millrace_engine::io::total_memory_bytes(),
         cache: resources::cache_budget(&config, &options),
         journals: resources::journals(&config, &options),
+        last_run: last_run::find(&config.log_dirs),
         store,
         last_uploads: Arc::default(),
         schemas: config.registry_listener().map(|_| Arc::default()),

@@ -20,7 +20,8 @@ use millrace_engine::{
     limits::{CLEAN_KEYS_MAX_BYTES, CLEAN_KEYS_MIN_BYTES},
     log::CleanerLimits,
     shard::{
-        DownloadBudget, LogDirectory, Shard, ShardSetup, message::ShardMessage, signal::Signal,
+        DownloadBudget, LogDirectory, Shard, ShardSetup, keep_clock_record, message::ShardMessage,
+        signal::Signal,
     },
 };
 
@@ -136,6 +137,9 @@ fn start_log_maintenance(shard: &Shard<RealEnv>, plan: &Plan) {
     if plan.member.is_none() && shard.id().0 == 0 {
         env.spawn_background(super::sickness::keep_reserves(env.clone(), config.log_dirs.clone()));
     }
+    if shard.id().0 == 0 {
+        env.spawn_background(keep_clock_record(shard.clone(), plan.last_run.clone()));
+    }
     let interval = Duration::from_millis(config.log_retention_check_interval_ms);
     env.spawn_background(shard.clone().run_maintenance(interval));
     if config.log_cleaner_enable {
@@ -168,6 +172,9 @@ async fn open(
         let directory = LogDirectory::new(env, pool, path.clone(), disk, health.clone());
         if let Some(budget) = &plan.cache {
             directory.enable_record_cache(budget.clone());
+        }
+        if let Some(last) = &plan.last_run {
+            directory.resume_clock(last, plan.config.clock_grace_ms());
         }
         directories.push(directory);
     }

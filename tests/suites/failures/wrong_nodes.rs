@@ -1,6 +1,12 @@
 //! A node with a wrong clock or wrong defaults deletes nothing early, and `cluster health` names
 //! it.
 
+use std::{
+    fs::File,
+    sync::atomic::{AtomicUsize, Ordering},
+    time::{Duration, SystemTime},
+};
+
 use millrace_net::client::{
     admin::{AlterOp, OffsetSpec, Resource},
     group::{Committed, Offsets},
@@ -8,8 +14,10 @@ use millrace_net::client::{
 use millrace_tests::{
     cluster::{Cluster, eventually},
     cluster_admin::STEADY,
+    cluster_records::batch,
     command::run,
     kernel::Signal,
+    transactions::init_producer,
     wrong_clock::WrongClock,
 };
 
@@ -19,11 +27,21 @@ const OFTEN: [(&str, &str); 3] = [
     ("offsets.retention.check.interval.ms", "50"),
 ];
 
+const GRACE: &str = "millrace.clock.grace.ms";
+
 const RECORDS: [(&str, &str); 2] = [("key", "one"), ("key", "two")];
 
 fn configure(nodes: usize, voters: usize, more: &[(&str, &str)]) -> Cluster {
     let settings = [&STEADY[..], &[("offsets.topic.num.partitions", "1")], more].concat();
     Cluster::configure(&vec!["127.0.0.1"; nodes], voters, &settings)
+}
+
+fn configure_single() -> Cluster {
+    let mut single = configure(1, 0, &OFTEN);
+    for name in ["process.roles", "controller.quorum.voters", "controller.listener.names"] {
+        single.node(1).unset(name);
+    }
+    single
 }
 
 /// Starts three nodes, of which node 3 leads a topic with [`RECORDS`].
@@ -52,7 +70,8 @@ fn wait_until_empty(cluster: &mut Cluster, topic: &str) {
 
 /// Waits until retention has run on a node several times.
 fn wait_for_retention(cluster: &mut Cluster, node: i32) {
-    let topic = format!("probe-{node}");
+    static PROBES: AtomicUsize = AtomicUsize::new(0);
+    let topic = format!("probe-{}", PROBES.fetch_add(1, Ordering::Relaxed));
     let settings = [("retention.bytes", "0"), ("cleanup.policy", "delete"), ("segment.ms", "1")];
     cluster.create_topic(&topic, &[&[node]], &settings);
     for _ in 0..4 {
@@ -111,7 +130,7 @@ fn a_clock_that_is_ahead_expires_nothing_with_the_default_settings() {
     cluster.elect_preferred("orders");
     cluster.create_topic("brief", &[&[3]], &[("retention.ms", "1")]);
     cluster.append("brief", &RECORDS);
-    std::thread::sleep(std::time::Duration::from_secs(605));
+    std::thread::sleep(Duration::from_secs(605));
     wait_until_empty(&mut cluster, "brief");
     assert_eq!(cluster.values("orders"), ["one", "two"]);
 }
@@ -140,6 +159,11 @@ fn a_follower_keeps_its_records_if_two_wrong_clocks_outvote_it() {
     let mut cluster = start_with_records(3, &OFTEN);
     let _clocks = [2, 3].map(|id| WrongClock::attach(cluster.node(id), 30));
     [2, 3].into_iter().for_each(|id| restart(&mut cluster, id));
+    cluster.elect_preferred("orders");
+    wait_for_retention(&mut cluster, 3);
+    assert_eq!(cluster.values("orders"), ["one", "two"], "the grace period has not passed");
+    cluster.node(3).set(GRACE, "0");
+    restart(&mut cluster, 3);
     cluster.elect_preferred("orders");
     wait_until_empty(&mut cluster, "orders");
     wait_for_retention(&mut cluster, 1);
@@ -192,6 +216,8 @@ fn a_broker_that_starts_first_waits_for_a_second_opinion() {
     cluster.append("orders", &RECORDS);
     cluster.node(2).stop(Signal::Terminate);
     let _clock = WrongClock::attach(cluster.node(1), 30);
+    // Only the comparison with the other broker is to protect the records.
+    cluster.node(1).set(GRACE, "0");
     restart(&mut cluster, 1);
     wait_for_retention(&mut cluster, 1);
     assert_eq!(cluster.values("orders"), ["one", "two"]);
@@ -205,11 +231,8 @@ fn a_broker_that_starts_first_waits_for_a_second_opinion() {
 
 #[test]
 fn a_single_node_expires_new_records_after_its_clock_was_corrected() {
-    let mut single = configure(1, 0, &OFTEN);
+    let mut single = configure_single();
     let node = single.node(1);
-    for name in ["process.roles", "controller.quorum.voters", "controller.listener.names"] {
-        node.unset(name);
-    }
     let clock = WrongClock::attach(node, -30);
     node.start();
     clock.set_ahead(0);
@@ -235,4 +258,58 @@ fn half_of_the_clocks_are_no_majority_for_a_broker_that_hears_only_the_controlle
     [1, 2].into_iter().for_each(|id| restart(&mut cluster, id));
     wait_for_retention(&mut cluster, 2);
     assert_eq!(cluster.values("orders"), ["one", "two"]);
+}
+
+/// Waits until a pass of compaction has covered all that the topic `table` has now.
+fn wait_for_compaction(single: &mut Cluster) {
+    let offset = single.append("table", &[("probe", "old")]);
+    eventually("compaction has run", || {
+        single.append("table", &[("probe", "new")]);
+        single.read("table", 0).iter().all(|record| record.0 != offset).then_some(())
+    });
+}
+
+#[test]
+fn a_single_node_that_starts_with_its_clock_ahead_expires_nothing_until_the_grace_period_is_over() {
+    let mut single = configure_single();
+    single.node(1).set("transaction.remove.expired.transaction.cleanup.interval.ms", "50");
+    single.node(1).set("transaction.state.log.num.partitions", "1");
+    let clock = WrongClock::attach(single.node(1), 0);
+    single.node(1).start();
+    let (address, dir) = (single.node(1).address(), single.node(1).data_dir().to_owned());
+    single.create_topic("orders", &[&[1]], &[]);
+    let retried = batch((single.producer_id(), 0), &RECORDS);
+    assert_eq!(single.send("orders", &retried), 0);
+    let eager =
+        [("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")];
+    single.create_topic("table", &[&[1]], &eager);
+    single.append("table", &[("deleted", "")]);
+    wait_for_compaction(&mut single);
+    let committed = commit(&mut single);
+    let transactional = init_producer(address, "billing").expect("an ID").0;
+    for (days, signal) in [(30, Signal::Terminate), (30, Signal::Kill), (0, Signal::Terminate)] {
+        single.node(1).stop(signal);
+        clock.set_ahead(days);
+        single.node(1).start();
+        wait_for_retention(&mut single, 1);
+        assert_eq!(single.values("orders"), ["one", "two"]);
+        assert_eq!(single.admin().group_offsets("billing").expect("the offsets"), committed);
+        assert_eq!(single.send("orders", &retried), 0, "its producer is known");
+        assert_eq!(init_producer(address, "billing").expect("an ID").0, transactional);
+        wait_for_compaction(&mut single);
+        assert_eq!(single.read("table", 0)[0].1, "deleted", "the tombstone stays");
+        assert_eq!(single.node(1).latest_log().contains(GRACE), days > 0);
+        eventually("the time is stored", || dir.join("millrace.clock").exists().then_some(()));
+        // A clock that is really wrong shows in the times of files too.
+        let later = SystemTime::now() + Duration::from_hours(30 * 24);
+        File::open(dir.join("orders-0")).and_then(|it| it.set_modified(later)).expect("our own");
+    }
+    single.node(1).stop(Signal::Terminate);
+    clock.set_ahead(30);
+    single.node(1).set(GRACE, "1000");
+    single.node(1).start();
+    wait_until_empty(&mut single, "orders");
+    eventually("the offsets have expired", || {
+        single.admin().group_offsets("billing").ok()?.is_empty().then_some(())
+    });
 }

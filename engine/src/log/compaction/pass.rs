@@ -183,12 +183,15 @@ impl<E: Env> Pass<'_, E> {
             (state.producers.clone(), state.settings.delete_retention_ms)
         };
         let named = self.shared.env.run_long(move || producers.named_before(end)).await;
+        let now_ms = self.shared.volume.guarded_wall_ms();
+        // A tombstone must get its whole time also if a jump of the clock is accepted later.
+        let ahead_ms = self.shared.volume.clock_jump().ahead_ms();
         Rules {
             map,
             outcomes,
             end,
-            now_ms: self.shared.volume.guarded_wall_ms(),
-            delete_retention_ms,
+            now_ms,
+            delete_retention_ms: delete_retention_ms.saturating_add(ahead_ms),
             named,
             epoch_ends: self.epoch_ends(end),
         }

@@ -5,6 +5,7 @@
 
 pub(crate) mod adoption;
 pub(crate) mod cleaner_offset;
+pub(crate) mod clock_record;
 pub(crate) mod durable_end;
 pub(crate) mod files;
 pub(crate) mod frame;

@@ -238,7 +238,7 @@ fn roll_when_aged<E: Env>(state: &mut State<E>, check: Check, volume: &Volume<E>
         || recycle::has_lingered(segment, now_ms);
     let aged = segment.size > 0 && is_due;
     if aged && (settled || is_stuck) {
-        roll_segment(state, now_ms);
+        roll_segment(state, now_ms + check.jump.ahead_ms());
     }
     aged && state.has_unflushed()
 }

@@ -1,6 +1,7 @@
 //! The long-running tasks of a shard, beside the request path.
 
 mod cleaner;
+pub(super) mod clock_record;
 mod coordinator_logs;
 mod maintenance;
 mod partition_list;

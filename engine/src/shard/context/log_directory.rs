@@ -5,7 +5,7 @@ use std::{path::PathBuf, sync::Arc};
 use crate::{
     io::{Env, buf::Pool, cache_budget::CacheBudget, health::DiskHealth, sticky::StickyDisk},
     limits,
-    log::{JournalOptions, Volume},
+    log::{ClockRecord, JournalOptions, Volume},
 };
 
 /// A directory of `log.dirs` as this shard sees it.
@@ -35,6 +35,12 @@ impl<E: Env> LogDirectory<E> {
     /// Lets the shard cache the batches of this directory in memory, within `budget`.
     pub fn enable_record_cache(&self, budget: Arc<CacheBudget>) {
         self.volume.enable_record_cache(budget);
+    }
+
+    /// Expires nothing for `grace_ms` that only the time since the node's `last` run has made old.
+    /// Call it before the shard starts.
+    pub fn resume_clock(&self, last: &ClockRecord, grace_ms: i64) {
+        self.volume.resume_clock(last, grace_ms);
     }
 
     /// The volume of its logs, for a simulation without a shard.

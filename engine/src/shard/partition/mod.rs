@@ -162,7 +162,7 @@ impl<E: Env> Partition<E> {
         partition
     }
 
-    fn context(&self) -> &Context<E> {
+    pub(in crate::shard) fn context(&self) -> &Context<E> {
         self.table.context()
     }
 

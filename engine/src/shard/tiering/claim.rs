@@ -86,7 +86,7 @@ impl Claim {
         assert!(next.end() >= self.manifest.end(), "the end never moves back (rule 2)");
         assert!(next.start() >= self.manifest.start(), "deleted records never come back");
         assert_eq!(next.writer(), self.manifest.writer(), "a change stays in its term");
-        next.stamp(log.offsets().high_watermark(), log.guarded_wall_ms());
+        next.stamp(log.offsets().high_watermark(), partition.context().env().wall_ms());
         self.version = self.folder.write(&next, self.version.clone()).await?;
         self.dropped.extend(self.manifest.dropped_by(&next));
         self.manifest = Rc::new(next);

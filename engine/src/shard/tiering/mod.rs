@@ -151,7 +151,8 @@ fn sample<E: Env>(partition: &Partition<E>) -> Option<TierSample> {
     let (backlog, remote) =
         (partition.tier().retention().backlog(&settings), partition.tier().remote());
     let rolled_ms = backlog.first().and_then(|segment| segment.rolled_ms);
-    let waited_ms = rolled_ms.map_or(0, |ms| partition.log().guarded_wall_ms().saturating_sub(ms));
+    let now_ms = partition.context().env().wall_ms();
+    let waited_ms = rolled_ms.map_or(0, |ms| now_ms.saturating_sub(ms));
     // A segment that `remote.copy.lag.ms` has held back has not waited for that time.
     let lag_ms = settings.copy_lag.ms.filter(|_| !settings.has_no_lag()).unwrap_or(0);
     Some(TierSample {

@@ -131,3 +131,20 @@ fn a_leader_with_a_wrong_clock_and_wrong_defaults_leaves_the_bucket_alone() {
     wait_until_at_least(leader, EARLIEST_LOCAL, 12);
     assert_reads(&leader.to_string(), Isolation::Committed, &records(0..17));
 }
+
+#[test]
+fn nodes_that_all_start_with_their_clocks_ahead_leave_the_bucket_alone() {
+    let bucket = Directory::new();
+    let mut cluster = start_cluster(&bucket.settings(), &[]);
+    cluster.create_topic(TOPIC, &[&[3, 1, 2]], &TIERED);
+    let leader = cluster.node(3).address();
+    append(leader, 0..9);
+    wait_until_at_least(leader, LATEST_TIERED, 7);
+    cluster.nodes().iter_mut().for_each(|node| node.kill());
+    let _clocks = [1, 2, 3].map(|id| WrongClock::attach(cluster.node(id), 30));
+    cluster.start_all();
+    cluster.elect_preferred(TOPIC);
+    append(leader, 9..17);
+    wait_until_at_least(leader, EARLIEST_LOCAL, 12);
+    assert_reads(&leader.to_string(), Isolation::Committed, &records(0..17));
+}

@@ -44,6 +44,7 @@ use crate::{
         sticky::StickyDisk,
     },
     limits::{SPARE_CHECK_INTERVAL, SPARE_FREE_SHARE},
+    log::format::clock_record::ClockRecord,
 };
 use cache::Cache;
 use clock_guard::{ClockGuard, ClockJump};
@@ -265,6 +266,16 @@ impl<E: Env> Volume<E> {
     /// See [`ClockGuard::jump`].
     pub(crate) fn clock_jump(&self) -> ClockJump {
         self.inner.clock_guard.jump(&self.inner.env)
+    }
+
+    /// See [`ClockGuard::resume`].
+    pub(crate) fn resume_clock(&self, last: &ClockRecord, grace_ms: i64) {
+        self.inner.clock_guard.resume(&self.inner.env, last, grace_ms);
+    }
+
+    /// See [`ClockGuard::record`].
+    pub(crate) fn clock_record(&self) -> ClockRecord {
+        self.inner.clock_guard.record(&self.inner.env)
     }
 
     /// See [`ClockGuard`].

@@ -46,7 +46,7 @@ impl<'a, E: Env> Retention<'a, E> {
     pub(in crate::shard) fn backlog(&self, settings: &TierSettings) -> Vec<SegmentSpan> {
         let end = self.0.remote().and_then(|it| it.manifest()).map_or(Offset(0), |it| it.end());
         let (mut segments, now_ms) =
-            (self.0.log().segments_from(end), self.0.log().guarded_wall_ms());
+            (self.0.log().segments_from(end), self.0.context().env().wall_ms());
         let mut later_bytes: u64 = segments.iter().map(|segment| segment.bytes).sum();
         let is_due = |segment: &&SegmentSpan| {
             later_bytes -= segment.bytes;
@@ -136,7 +136,7 @@ impl<'a, E: Env> Retention<'a, E> {
             && remote.problem.borrow().is_none()
             && self.0.shared.access() != Access::Denied;
         let is_recent = |segment: &SegmentSpan| {
-            let since_ms = self.0.log().guarded_wall_ms().saturating_sub(TIER_HEAD_START_MS);
+            let since_ms = self.0.context().env().wall_ms().saturating_sub(TIER_HEAD_START_MS);
             segment.rolled_ms.is_some_and(|rolled_ms| rolled_ms > since_ms)
         };
         let backlog = || self.settings().map(|it| self.backlog(&it)).unwrap_or_default();
