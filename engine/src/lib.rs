@@ -26,6 +26,7 @@ pub mod limits;
 pub mod log;
 pub mod meta;
 pub mod metrics;
+pub mod node_files;
 pub mod notice;
 mod peer;
 #[cfg(not(feature = "fake-io"))]

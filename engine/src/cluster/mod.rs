@@ -63,7 +63,7 @@ mod waiting;
 mod watchdog;
 
 pub use node::Node;
-pub(crate) use quorum::OnlyMember;
+pub(crate) use quorum::{OnlyMember, quorum_state};
 pub use quorum::{QuorumRecovery, stored_image};
 pub use shared::NodeOptions;
 pub use status::{MemberStatus, QuorumStatus, SharedStatus};

@@ -84,6 +84,13 @@ fn add_directory(data_dir: &Path, topics: &mut BTreeMap<String, Topic>) -> Resul
         )));
     }
     let names = list(data_dir)?;
+    if names.iter().any(|name| crate::log::is_journal_name(name)) {
+        return Err(invalid(format!(
+            "{} has journals with records that its segments may lack; start its broker and stop \
+             it with SIGTERM first",
+            data_dir.display()
+        )));
+    }
     let read = |name: &str| offsets(&data_dir.join(name));
     let noted = [read(LOG_STARTS)?, read(HIGH_WATERMARKS)?, read(RECOVERY_POINTS)?];
     let cleaned = read(CLEANED).ok();

@@ -68,7 +68,11 @@ pub(crate) use records::{
 };
 pub(crate) use stopped::{Stopped, StoppedQuorum};
 pub use store::opening::new_cluster_id;
-pub(crate) use store::{identity::uuid, partition_metadata};
+pub(crate) use store::{
+    identity::uuid,
+    partition_metadata,
+    reading::{stored_identity, stored_state},
+};
 pub use writer::MetaHandle;
 
 pub use crate::released::{

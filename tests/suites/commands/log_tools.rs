@@ -74,8 +74,7 @@ fn flip(broker: &mut Broker, position: usize, bits: u8) {
 fn all_files_of_a_dead_broker_are_read_and_none_is_changed() {
     let (mut broker, _) = filled(Options::default());
     broker.stop(Signal::Terminate);
-    // The commands read no journal, so the last record must go to its segment.
-    broker.restart_with(&[("millrace.journal.bytes", "0")]);
+    broker.restart();
     Connection::open(broker.address()).and_then(|mut it| it.produce("t", 0, b"\n")).expect("taken");
     broker.kill();
     let (data, dir) = (broker.data_dir(), broker.data_dir().join("t-0"));
@@ -180,8 +179,7 @@ fn an_import_keeps_the_start_and_the_epoch_of_a_log_and_forgets_its_producers() 
     done(&new, &["produce", "--topic=t"], "new\n");
     let consume = ["consume", "--topic=t", "--from-beginning", "--max-messages=2"];
     assert_eq!(done(&new, &[&consume[..], &CONSUME_TIMEOUT].concat(), ""), "old\nnew\n");
-    // Until a clean shutdown, only the journal may have the new record.
-    assert!(new.stop(Signal::Terminate).0.success());
+    new.kill();
     let last = log(&["dump"], &data.path().join("t-0/00000000000000000002.log"), 0);
     assert!(last.contains("partitionLeaderEpoch: 7"), "{last}");
 }

@@ -4,6 +4,7 @@ mod daemon;
 mod documented_commands;
 mod group_tools;
 mod habits;
+mod log_copies;
 mod log_tools;
 mod many_topics;
 mod profiles;

@@ -83,6 +83,18 @@ fn assert_data_opens(release: Release) {
     }
     drop(old);
 
+    let log = |action: &str, path: &Path| {
+        let output = command::run(&["log", action, &path.to_string_lossy()], "");
+        assert!(output.status.success(), "{release:?}: {output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    log("verify", &data);
+    let verified = log("verify", &data.join("orders-0"));
+    assert!(
+        verified.ends_with(&format!("records: {}.\n", values.len())),
+        "{release:?}: {verified}"
+    );
+
     let new = Broker::start(Options { data_dir: Some(data), ..Options::default() });
     let address = new.bootstrap();
     let read = lines(&address, "consume --topic orders --from-beginning --exit-at-end", "");

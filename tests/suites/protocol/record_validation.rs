@@ -67,7 +67,6 @@ fn a_stored_unreadable_batch_is_named_by_verify_and_skipped_by_a_lookup_by_time(
         let next = link.produce("t", 0, b"valid").expect("accepted");
         assert_eq!(link.offset_at("t", 0, 0).expect(name), next, "{name}");
 
-        // `log verify` reads only segments, and a clean shutdown writes all records there.
         assert!(broker.stop(Signal::Terminate).0.success());
         let dir = broker.data_dir().join("t-0");
         let verify = || command::run(&["log", "verify", dir.to_str().expect("text")], "");

@@ -16,7 +16,7 @@ const CRATES: [(&str, &[&str]); 6] = [
 ];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 30] = [
+const ENGINE: [(&str, &[&str]); 31] = [
     ("crc", &[]),
     ("fields", &[]),
     ("notice", &[]),
@@ -79,6 +79,7 @@ const ENGINE: [(&str, &[&str]); 30] = [
             "error", "notice", "planted",
         ],
     ),
+    ("node_files", &["cluster", "log", "meta", "io", "types", "limits", "error"]),
     ("metrics", &["io", "types", "limits", "notice"]),
     ("share", &["group", "config", "types", "limits"]),
     (

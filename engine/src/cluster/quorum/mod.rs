@@ -34,7 +34,7 @@ use openraft::{
     impls::leader_id_std::LeaderId,
 };
 
-pub(crate) use self::offline::OnlyMember;
+pub(crate) use self::offline::{OnlyMember, quorum_state};
 pub(super) use self::{
     checkpoint::CheckpointFile, file::DiskQuorumFile, salvage::set_aside_if_corrupt,
 };

@@ -1,11 +1,16 @@
 //! Reads the quorum's file of a stopped node, and adds to it if that node is the whole cluster.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, io, path::Path, sync::Arc};
 
-use super::file::{FILE_NAME, decode, whole_file};
+use super::{
+    checkpoint::CheckpointFile,
+    file::{FILE_NAME, decode, whole_file},
+};
 use crate::{
     config::BrokerConfig,
     error::{Error, Kind, Result},
+    io::{Disk, file::ReadOnlyDisk},
+    limits::METADATA_FILE_BYTES_MAX,
     meta::{
         Image, LocalMetadata, MetaRecord, State, StoppedQuorum,
         replicated::{decode_records, encode_records},
@@ -72,6 +77,38 @@ pub fn stored_image(config: Arc<BrokerConfig>, local: &LocalMetadata) -> Option<
     let records = decode(&local.read_file(FILE_NAME).ok()??).ok()?;
     let empty = State::replicated(config, local.cluster_id(), local.node_id());
     Some(Found::replay(empty, records).ok()?.state.image().clone())
+}
+
+/// As [`stored_image`], without a lock and without the node's settings, from the files in
+/// `directory`. `None` for a node that has only been formatted. A file that is missing, corrupt or
+/// truncated is an error.
+pub(crate) fn quorum_state(
+    local: &Image,
+    directory: &Path,
+    has_run: bool,
+) -> Result<Option<State>> {
+    let path = directory.join(FILE_NAME);
+    let corrupt = |reason: String| {
+        let effect = "the node would have to copy the cluster's metadata from the others";
+        Error::new(Kind::Corrupt, format!("{}: {reason}; {effect}", path.display()))
+    };
+    let checkpoint = ReadOnlyDisk::wait(CheckpointFile::new(ReadOnlyDisk, directory).read());
+    let bytes = match ReadOnlyDisk::wait(ReadOnlyDisk.read_file(&path, METADATA_FILE_BYTES_MAX)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return match has_run || checkpoint.is_some() {
+                true => Err(corrupt("the file is missing".to_owned())),
+                false => Ok(None),
+            };
+        }
+        read => read.map_err(|error| Error::from_io(&path.display().to_string(), &error))?,
+    };
+    let empty = State::replicated(Arc::default(), local.cluster_id(), local.node_id());
+    let found = Found::replay(empty, decode(&bytes).map_err(corrupt)?);
+    let found = found.map_err(|error| corrupt(error.to_string()))?;
+    match checkpoint.map(|it| it.committed.id.index).filter(|index| *index > found.last.index) {
+        Some(index) => Err(corrupt(format!("the file ends before the committed entry {index}"))),
+        None => Ok(Some(found.state)),
+    }
 }
 
 /// The quorum of a cluster with one node. That node commits its whole log at its next start.

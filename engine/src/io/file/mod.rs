@@ -19,7 +19,6 @@ mod reserve;
 mod stable_writes;
 mod zeros;
 
-pub(crate) use self::held::EssentialFile;
 pub use self::{
     ballast::keep_ballast,
     disk::RealDisk,
@@ -30,6 +29,7 @@ pub use self::{
     reserve::{adjust_reserve, release_reserve_if_full},
 };
 pub(super) use self::{capabilities::examine, directory::create_data_dir};
+pub(crate) use self::{held::EssentialFile, read_only::refused};
 
 #[cfg(test)]
 mod hung_disk_tests;

@@ -46,6 +46,7 @@ macro_rules! refused {
         }
     )*};
 }
+pub(crate) use refused;
 
 impl Disk for ReadOnlyDisk {
     type File = ReadOnlyFile;

@@ -16,7 +16,7 @@ use crate::{
         durable_end::{self, Checkpoint},
         leader_epochs,
         names::{
-            INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, RECOVERY_POINT_SUFFIX,
+            INDEX_SUFFIX, LOG_SUFFIX, NEXT_SUFFIX, PRODUCERS_SUFFIX, RECOVERY_POINT_SUFFIX,
             RECYCLE_GUARD_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX, parse_name,
         },
         point_record::RecoveryPoint,
@@ -48,6 +48,10 @@ pub async fn dump(
             let stale = StaleContents::read(disk, &path.with_file_name(""), base).await?;
             batches(&disk.open(path, OpenMode::Read).await?, base, stale, with_records, out).await
         }
+        (Some(_), NEXT_SUFFIX) => {
+            disk.file_length(path).await?;
+            writeln!(out, "a prepared file without batches")
+        }
         (Some(base), INDEX_SUFFIX) => index(&read().await?, base, out),
         (Some(base), TIME_INDEX_SUFFIX) => time_index(&read().await?, base, out),
         (Some(_), SEAL_SUFFIX) => seal(SealRecord::decode(&read().await?), out),
@@ -69,7 +73,7 @@ pub async fn dump(
         _ => Err(io::Error::new(
             io::ErrorKind::InvalidInput,
             "not a file of a partition; expected .log, .index, .timeindex, .seal, .producers, \
-             .fence, .point, durable-end, cleaner-offset or leader-epoch-checkpoint",
+             .fence, .point, .next, durable-end, cleaner-offset or leader-epoch-checkpoint",
         )),
     }
 }

@@ -4,10 +4,11 @@
 //! may go while it is looked at; that is not corruption.
 
 mod dump;
+mod journals;
 pub mod set_aside;
 mod verify;
 
-use std::{io, path::Path};
+use std::{io, ops::Range, path::Path};
 
 use crate::{
     io::{Disk, OpenMode},
@@ -16,12 +17,14 @@ use crate::{
         recovery::{
             inventory::{self, FoundSegment, Inventory, Names},
             known_durable_end,
+            witness::{missing_segment, missing_start},
         },
     },
     types::Offset,
 };
 
 pub use dump::dump;
+pub use journals::{Journals, Replayed, ReplayedFile};
 pub use verify::{Verified, verify};
 
 /// How often a directory is looked at whose files go meanwhile.
@@ -42,6 +45,8 @@ pub struct Stats {
     pub batch_bytes: u64,
     /// Bytes of those files, with the space that is preallocated for appends.
     pub file_bytes: u64,
+    /// The first offset of records that the log should have, but lacks. Only [`stats`] sets it.
+    pub missing_from: Option<Offset>,
 }
 
 /// Topic and partition of a directory of this name; `None` where it is no partition's.
@@ -58,28 +63,54 @@ pub fn is_segment(name: &str) -> bool {
     parse_name(name, LOG_SUFFIX).is_some()
 }
 
-/// The figures of the log in `dir`. Reads the headers of segments that are not sealed.
+/// The figures that the log in `dir` has after a startup. Reads the segments that are not sealed.
 ///
 /// # Errors
 /// The disk's.
 pub async fn stats(disk: &impl Disk, dir: &Path) -> io::Result<Stats> {
-    while_files_go(async || {
-        let inventory = take_stock(disk, dir).await?;
-        let mut stats = Stats::before_batches(&inventory);
-        for found in &inventory.segments {
-            if let Some(record) = found.seal {
-                stats.add(found, record.size, record.end);
-                continue;
-            }
+    let look = async || measure(disk, dir).await;
+    let mut stats = while_files_go(look).await?;
+    // A broker at work makes a log look incomplete for moments, but not twice in the same way.
+    for _ in 1..LOOKS_MAX {
+        if stats.missing_from.is_none()
+            || std::mem::replace(&mut stats, while_files_go(look).await?) == stats
+        {
+            break;
+        }
+    }
+    Ok(stats)
+}
+
+async fn measure(disk: &impl Disk, dir: &Path) -> io::Result<Stats> {
+    let inventory = take_stock(disk, dir).await?;
+    let is_amid_a_swap = !inventory.names.swaps.is_empty();
+    let mut stats = Stats::before_batches(&inventory);
+    let mut segments: Vec<Range<Offset>> = Vec::new();
+    for found in &inventory.segments {
+        let before = segments.last().filter(|_| !is_amid_a_swap);
+        if before.is_some_and(|it| !inventory.dense_from.continues(it.end, found.base)) {
+            break;
+        }
+        let (mut size, mut end) = found.seal.map_or((0, found.base), |it| (it.size, it.end));
+        if found.seal.is_none() {
             let file =
                 disk.open(&dir.join(file_name(found.base, LOG_SUFFIX)), OpenMode::Read).await?;
             let mut scanner = found.scanner(file, inventory.dense_from);
-            while scanner.next_header().await?.is_some() {}
-            stats.add(found, scanner.position(), scanner.end());
+            while scanner.next_judged().await?.is_some_and(|it| it.1 || end < stats.durable_end) {
+                (size, end) = (scanner.position(), scanner.end());
+            }
         }
-        Ok(stats)
-    })
-    .await
+        stats.add(found, size, end);
+        segments.push(found.base..end);
+    }
+    if !is_amid_a_swap {
+        let is_short = stats.log_end < stats.durable_end || inventory.names.is_only_remains();
+        stats.missing_from = missing_start(&inventory)
+            .map(|missing| missing.start)
+            .or_else(|| missing_segment(&inventory, &segments))
+            .or(is_short.then_some(stats.log_end));
+    }
+    Ok(stats)
 }
 
 impl Stats {

@@ -29,7 +29,7 @@ use crate::{
         producers::{Producers, aborted::AbortedIndex},
         recovery::{
             inventory::{FoundSegment, Inventory},
-            witness::{missing_segment, missing_start},
+            witness::{lacks_last_segment, missing_segment, missing_start},
         },
     },
     types::Offset,
@@ -94,11 +94,14 @@ async fn pass(disk: &impl Disk, dir: &Path) -> io::Result<Verified> {
         segments.push(found.base..pass.seen.stats.log_end);
     }
     if pass.seen.damage.is_empty() && !pass.is_amid_a_swap() {
+        let Stats { log_end, durable_end, .. } = pass.seen.stats;
         let start = missing_start(inventory).map(|it| it.start);
         if let Some(base) = start.or_else(|| missing_segment(inventory, &segments)) {
             pass.report_corrupt(dir, format!("the segment with offset {base} is missing"), REMEDY);
         } else if inventory.names.is_only_remains() {
             pass.report_corrupt(dir, "all segments are missing", REMEDY);
+        } else if log_end >= durable_end && lacks_last_segment(inventory, log_end) {
+            pass.report_corrupt(dir, "the last segment is missing", REMEDY);
         }
     }
     if inventory.segments.is_empty() {
@@ -209,12 +212,18 @@ impl<D: Disk> Pass<'_, D> {
     fn check_continued(&mut self, end: Offset, next: Option<Offset>) {
         let Stats { log_start, durable_end, .. } = self.seen.stats;
         let is_continued = next.is_some_and(|next| self.inventory.dense_from.continues(end, next));
-        if !is_continued && end.max(log_start) < durable_end && !self.is_amid_a_swap() {
-            self.report_corrupt(
-                self.dir,
-                format!("records from offset {end} on are missing"),
-                REMEDY,
-            );
+        if is_continued || self.is_amid_a_swap() {
+            return;
+        }
+        if end.max(log_start) < durable_end {
+            let what = format!("records from offset {end} on are missing");
+            self.report_corrupt(self.dir, what, REMEDY);
+        } else if let Some(next) = next {
+            self.seen.remarks.push(format!(
+                "{}: the segments from offset {next} on do not continue the log, which ends at \
+                 offset {end}; they are not known to have been durable, so startup drops them",
+                self.dir.display()
+            ));
         }
     }
 

@@ -8,6 +8,8 @@
 //! Records that cannot be replayed are set aside. So is a journal that returns after a startup has
 //! gone on without it, because newer records may have taken the places of its entries.
 
+pub(crate) mod preview;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -44,9 +46,10 @@ use crate::{
 };
 
 /// Bytes without a gap, and their position in a segment file.
-struct Run {
-    position: usize,
-    bytes: Vec<u8>,
+#[derive(PartialEq, Eq)]
+pub(crate) struct Run {
+    pub(crate) position: usize,
+    pub(crate) bytes: Vec<u8>,
 }
 
 /// Makes the segments in `directory` durably hold what its journals have acknowledged.
@@ -312,16 +315,20 @@ async fn set_runs_aside<D: Disk>(
     Ok(())
 }
 
+fn check_version(path: &Path, file: &[u8]) -> Result<()> {
+    let Some(version) = Header::later_version(file) else { return Ok(()) };
+    let text = format!(
+        "{}: the journal has version {version}, which a later release wrote; start that release \
+         and stop it with SIGTERM before you downgrade",
+        path.display()
+    );
+    Err(Error::new(Kind::Invalid, text))
+}
+
 async fn read<D: Disk>(disk: &D, path: &Path) -> Result<Vec<u8>> {
     let file = disk.read_file(path, JOURNAL_BYTES_MAX).await.map_err(|it| failed(path, &it))?;
+    check_version(path, &file)?;
     let path = path.display();
-    if let Some(version) = Header::later_version(&file) {
-        let text = format!(
-            "{path}: the journal has version {version}, which a later release wrote; start that \
-             release and stop it with SIGTERM before you downgrade"
-        );
-        return Err(Error::new(Kind::Invalid, text));
-    }
     let entries = Header::decode(&file).into_iter().flat_map(|it| it.live_entries(&file));
     let bytes: usize = entries.map(|entry| entry.bytes.len()).sum();
     if bytes > 0 {
@@ -398,9 +405,8 @@ pub(crate) async fn remove<D: Disk>(disk: &D, path: &Path) -> io::Result<()> {
     disk.remove_file(path).await
 }
 
-/// Returns whether all valid entries are in their segments, set aside or deleted by retention.
-async fn replay<D: Disk>(disk: &D, directory: &Path, file: &[u8]) -> io::Result<bool> {
-    let Some(header) = Header::decode(file) else { return Ok(true) };
+/// The bytes that a journal file has for each partition directory and segment.
+fn runs_of(header: Header, file: &[u8]) -> BTreeMap<(&str, Offset), Vec<Run>> {
     let mut segments: BTreeMap<(&str, Offset), Vec<Run>> = BTreeMap::new();
     for entry in header.live_entries(file) {
         let runs = segments.entry((entry.directory, entry.base)).or_default();
@@ -412,7 +418,13 @@ async fn replay<D: Disk>(disk: &D, directory: &Path, file: &[u8]) -> io::Result<
             _ => runs.push(Run { position, bytes: entry.bytes.to_vec() }),
         }
     }
-    let segments: Vec<_> = segments.into_iter().collect();
+    segments
+}
+
+/// Returns whether all valid entries are in their segments, set aside or deleted by retention.
+async fn replay<D: Disk>(disk: &D, directory: &Path, file: &[u8]) -> io::Result<bool> {
+    let Some(header) = Header::decode(file) else { return Ok(true) };
+    let segments: Vec<_> = runs_of(header, file).into_iter().collect();
     let mut is_whole = true;
     for group in segments.chunks(JOURNAL_REPLAYS_AT_ONCE) {
         let restored = group.iter().map(|((name, base), runs)| async move {
@@ -481,9 +493,16 @@ async fn starts_otherwise<D: Disk>(
     Ok(false)
 }
 
+/// A sealed segment is durable. It may also be the work of a release that knows no journals.
+async fn is_sealed<D: Disk>(disk: &D, dir: &Path, base: Offset, length: u64) -> io::Result<bool> {
+    let path = dir.join(file_name(base, SEAL_SUFFIX));
+    let seal = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
+    let seal = seal.and_then(|bytes| SealRecord::decode(&bytes));
+    Ok(seal.is_some_and(|seal| seal.base == base && seal.size == length))
+}
+
 /// Returns whether the log's own segment exists.
 async fn restore<D: Disk>(disk: &D, dir: &Path, base: Offset, runs: &[Run]) -> io::Result<bool> {
-    let path = |suffix| dir.join(file_name(base, suffix));
     let file = match open_segment(disk, dir, base).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         opened => opened?,
@@ -492,10 +511,7 @@ async fn restore<D: Disk>(disk: &D, dir: &Path, base: Offset, runs: &[Run]) -> i
         return Ok(false);
     }
     let length = file.length().await?;
-    let seal = read_rebuildable(disk, &path(SEAL_SUFFIX), SMALL_FILE_CAP_BYTES).await?;
-    let seal = seal.and_then(|bytes| SealRecord::decode(&bytes));
-    // A sealed segment is durable. It may also be the work of a release that knows no journals.
-    if seal.is_some_and(|seal| seal.base == base && seal.size == length) {
+    if is_sealed(disk, dir, base, length).await? {
         return Ok(true);
     }
     // A late write of the killed process would put older contents over the replayed blocks.

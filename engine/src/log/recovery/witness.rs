@@ -72,7 +72,7 @@ pub(super) fn report_missing_start(dir: &Path, missing: &Range<Offset>) {
 }
 
 /// Whether the file of the newest segment is gone from a log that ends at `log_end`.
-pub(super) fn lacks_last_segment(inventory: &Inventory, log_end: Offset) -> bool {
+pub(crate) fn lacks_last_segment(inventory: &Inventory, log_end: Offset) -> bool {
     let last = inventory.checkpoint.witness.and_then(|witness| witness.last_segment);
     last.is_some_and(|base| log_end <= base && !inventory.names.logs.contains(&base))
 }

@@ -13,6 +13,7 @@ mod file_format;
 pub(super) mod identity;
 pub(super) mod opening;
 pub(crate) mod partition_metadata;
+pub(super) mod reading;
 
 use std::{
     fs::{File, TryLockError},
@@ -23,6 +24,7 @@ use std::{
 use self::{
     file_format::{FileKind, Header, Recovered},
     identity::Identity,
+    reading::{Listing, Loaded},
 };
 use super::{image::state::State, records::record::MetaRecord};
 use crate::{
@@ -113,49 +115,15 @@ impl Store {
         let dir = data_dir.join(DIRECTORY);
         let (logs, snapshots) = list(&dir)?;
         make_private(&dir);
-        state.settle_later();
-        let mut next_index = 0;
-        let mut snapshot_bytes = 0;
-        if let Some(index) = snapshots.last() {
-            let path = dir.join(file_name(FileKind::Snapshot, *index));
-            let (recovered, length) = read(&path, FileKind::Snapshot, *index)?;
-            refuse_torn(&path, &recovered, length)?;
-            state.load(&recovered.records, *index).map_err(|error| about(&path, &error))?;
-            next_index = *index;
-            snapshot_bytes = length as u64;
-        }
-        let first = next_index;
-        let mut logs = logs.into_iter().filter(|index| *index >= first).peekable();
-        if logs.peek() != Some(&next_index) {
-            let name = file_name(FileKind::Log, next_index);
-            return Err(corrupt(&dir, &format!("{name} is missing")));
-        }
-        loop {
-            let index = logs.next().expect("there is a log, as was just found");
-            let path = dir.join(file_name(FileKind::Log, index));
-            if index != next_index {
-                return Err(corrupt(
-                    &path,
-                    &format!("the log starts at record {index} instead of record {next_index}"),
-                ));
-            }
-            let (recovered, length) = read(&path, FileKind::Log, index)?;
-            for record in &recovered.records {
-                state.apply_record(record).map_err(|error| about(&path, &error))?;
-            }
-            next_index = recovered.next_index;
-            if logs.peek().is_none() {
-                state.settle().map_err(|error| about(&path, &error))?;
-                let (header, kept_bytes) = (recovered.header, recovered.kept_bytes);
-                let health = health.clone();
-                let mut store = Self::open_log(dir, header, &path, kept_bytes, next_index, health)?;
-                sync_found(&store.dir, &store.health)?;
-                store.mend(&recovered)?;
-                store.compact_at = compact_at(snapshot_bytes);
-                return Ok(store);
-            }
-            refuse_torn(&path, &recovered, length)?;
-        }
+        let Loaded { path, recovered, snapshot_bytes } =
+            reading::load(&dir, &logs, &snapshots, state)?;
+        state.settle().map_err(|error| about(&path, &error))?;
+        let Recovered { header, kept_bytes, next_index, .. } = recovered;
+        let mut store = Self::open_log(dir, header, &path, kept_bytes, next_index, health.clone())?;
+        sync_found(&store.dir, &store.health)?;
+        store.mend(&recovered)?;
+        store.compact_at = compact_at(snapshot_bytes);
+        Ok(store)
     }
 
     /// The log of `header`, which may lie under another name as yet.
@@ -378,27 +346,10 @@ fn file_name(kind: FileKind, index: u64) -> String {
 /// Indexes of the logs and of the snapshots in `dir`, ascending; none if it does not exist. What
 /// a crash left half written is removed.
 fn list(dir: &Path) -> Result<(Vec<u64>, Vec<u64>)> {
-    let (mut logs, mut snapshots) = (Vec::new(), Vec::new());
-    let names = match files().list(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((logs, snapshots)),
-        other => other.map_err(|error| failed(dir, &error))?,
-    };
-    for name in names {
-        let Some((stem, extension)) = name.split_once('.') else { continue };
-        let is_index = stem.len() == 20 && stem.bytes().all(|byte| byte.is_ascii_digit());
-        let index = stem.parse().ok().filter(|_| is_index);
-        match (index, extension) {
-            (Some(index), "log") => logs.push(index),
-            (Some(index), "snapshot") => snapshots.push(index),
-            (Some(_), "log.tmp" | "snapshot.tmp") => {
-                let path = dir.join(&name);
-                files().remove_file(&path).map_err(|error| failed(&path, &error))?;
-            }
-            _ => {}
-        }
+    let Listing { logs, snapshots, unfinished } = Listing::of(dir)?;
+    for path in unfinished {
+        files().remove_file(&path).map_err(|error| failed(&path, &error))?;
     }
-    logs.sort_unstable();
-    snapshots.sort_unstable();
     Ok((logs, snapshots))
 }
 
