@@ -365,11 +365,17 @@ pub const GROUP_LABEL_BYTES_MAX: usize = 255;
 /// The timeout of each call that measures consumer lag.
 pub const LAG_CALL_TIMEOUT_MS: u64 = 2_000;
 
-/// Records that one lag measurement fetches for their timestamps, beyond one per group and topic.
+/// The lag in seconds of every partition is sampled once in so many measurements at least.
+pub const LAG_SAMPLE_EVERY: u32 = 3;
+
+/// Records that one lag measurement fetches for their timestamps, beyond those that are due.
 pub const LAG_EXTRA_LOOKUPS: usize = 128;
 
-/// The pause after a lag measurement for each group and each fetched record, which bounds its CPU.
+/// The pause after a lag measurement for each group, which bounds its CPU.
 pub const LAG_PAUSE_PER_CALL: Duration = Duration::from_millis(10);
+
+/// The same for each fetched record.
+pub const LAG_PAUSE_PER_LOOKUP: Duration = Duration::from_millis(2);
 
 /// The same for each committed offset.
 pub const LAG_PAUSE_PER_OFFSET: Duration = Duration::from_micros(500);

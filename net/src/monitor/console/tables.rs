@@ -170,7 +170,8 @@ pub(super) fn groups(view: &View<'_>, viewer: Option<&Viewer>, filter: &str, pag
     let rows = measurement.groups.iter().map(|it| &**it).filter(is_shown);
     let mut rows: Vec<(_, Vec<_>)> =
         rows.map(|it| (it, it.topics.iter().filter(is_visible).collect())).collect();
-    let records = |lags: &[&TopicLag]| lags.iter().map(|it| it.records).sum::<u64>();
+    let records =
+        |lags: &[&TopicLag]| lags.iter().filter_map(|it| it.records).reduce(u64::saturating_add);
     rows.sort_by_cached_key(|(group, lags)| Reverse((group.is_stalled, records(lags))));
     let mut table = paged(&rows, page, |(group, lags)| {
         let topics = lags.iter().take(TOPICS_PER_GROUP).map(|it| &*it.topic);
@@ -183,7 +184,7 @@ pub(super) fn groups(view: &View<'_>, viewer: Option<&Viewer>, filter: &str, pag
             "coordinator": view.image.and_then(|it| coordinator(it, &group.id)).map(|it| it.0),
             "topics": topics.collect::<Vec<_>>(),
             "topicCount": lags.len(),
-            "lagRecords": (!lags.is_empty()).then(|| records(lags)),
+            "lagRecords": records(lags),
             "lagSeconds": lags.iter().filter_map(|it| it.seconds).reduce(f64::max),
         })
     });

@@ -29,10 +29,12 @@ pub(in crate::monitor) struct GroupLag {
 
 pub(in crate::monitor) struct TopicLag {
     pub(in crate::monitor) topic: Arc<str>,
-    /// The sum over the partitions that have a committed offset and a leader.
-    pub(in crate::monitor) records: u64,
+    /// The sum over the partitions with a committed offset; `None` if no partition's end is known.
+    pub(in crate::monitor) records: Option<u64>,
     /// The age of the oldest unread record that was sampled; `None` if none could be read.
     pub(in crate::monitor) seconds: Option<f64>,
+    /// The partitions whose end or record could not be read. Both figures may then be too low.
+    pub(in crate::monitor) unmeasured: usize,
 }
 
 /// A listed group. Each of its times is the start of a measurement.

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    ages::{Position, Sampler, Samples},
+    ages::{Sampler, Samples, Standing},
     group::{TopicLag, Tracked},
 };
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
         group::Partitions,
         lag::ByPartition,
     },
-    limits::{LAG_PAUSE_PER_CALL, LAG_PAUSE_PER_OFFSET},
+    limits::{LAG_PAUSE_PER_CALL, LAG_PAUSE_PER_LOOKUP, LAG_PAUSE_PER_OFFSET},
 };
 
 /// Partitions of one ListOffsets request, which stays below 1 MiB with the longest topic names.
@@ -77,7 +77,7 @@ impl<'a> Round<'a> {
             group.publish(members, topics, !progress.stalls().is_empty());
             cost += LAG_PAUSE_PER_OFFSET.mul_f64(progress.offsets().len() as f64);
         }
-        Ok(cost + LAG_PAUSE_PER_CALL * self.sampler.take_lookups())
+        Ok(cost + LAG_PAUSE_PER_LOOKUP * self.sampler.take_lookups())
     }
 
     /// The progress of each group, or `None` if it needs a request of its own.
@@ -109,21 +109,16 @@ impl<'a> Round<'a> {
     }
 
     fn topics(&mut self, progress: &GroupProgress, earlier: &Samples) -> (Vec<TopicLag>, Samples) {
-        let mut lags: Vec<(Position, u64)> = Vec::new();
-        for (key, committed) in progress.offsets() {
-            if let Some(lag) = progress.lag(key, self.ends.get(key).copied()) {
-                lags.push(((key.clone(), committed.offset), lag.unsigned_abs()));
-            }
-        }
-        let (mut topics, mut samples) = (Vec::new(), Samples::default());
-        for lags in lags.chunk_by(|((one, _), _), ((other, _), _)| one.0 == other.0) {
-            let ((topic, _), _) = &lags[0].0;
-            topics.push(TopicLag {
-                topic: topic.clone(),
-                records: lags.iter().map(|(_, lag)| lag).sum(),
-                seconds: self.sampler.age(lags, &self.ends, earlier, &mut samples),
-            });
-        }
+        let committed = progress.offsets().iter().filter(|(_, it)| it.offset >= 0);
+        let standings = committed.map(|(key, committed)| Standing {
+            position: (key.clone(), committed.offset),
+            lag: progress.lag(key, self.ends.get(key).copied()).map(i64::unsigned_abs),
+        });
+        let standings: Vec<_> = standings.collect();
+        let mut samples = Samples::default();
+        let topics = standings.chunk_by(|one, other| one.topic() == other.topic());
+        let topics = topics.map(|it| self.sampler.measure(it, &self.ends, earlier, &mut samples));
+        let topics = topics.collect();
         (topics, samples)
     }
 }

@@ -13,6 +13,7 @@ use crate::{
     monitor::{
         lag::{GroupLag, LagWatch, TopicLag, coordinator},
         view::View,
+        wall_ms,
     },
 };
 
@@ -34,22 +35,30 @@ pub(super) fn add(page: &mut Page, view: &View<'_>) {
     let (named, rest) = pairs.split_at(count.min(view.config.metrics.groups_max));
 
     let row = |(group, it): &(&GroupLag, &TopicLag)| {
-        (labels(&group.id, &it.topic), it.records, it.seconds)
+        (labels(&group.id, &it.topic), it.records, it.seconds, it.unmeasured)
     };
     let mut rows: Vec<_> = named.iter().map(row).collect();
     if !rest.is_empty() {
+        let records = rest.iter().filter_map(|(_, it)| it.records).sum();
         let seconds = rest.iter().filter_map(|(_, it)| it.seconds).reduce(f64::max);
-        rows.push((labels(OTHER, OTHER), rest.iter().map(|(_, it)| it.records).sum(), seconds));
+        let unmeasured = rest.iter().map(|(_, it)| it.unmeasured).sum();
+        rows.push((labels(OTHER, OTHER), Some(records), seconds, unmeasured));
     }
-    let series = rows.iter().map(|(labels, records, _)| (labels.clone(), *records));
+    let series = rows.iter().map(|(labels, records, ..)| (labels.clone(), *records));
     let help = "Records after the committed offsets, or that a share group has not finished.";
     page.each("millrace_group_lag_records", help, series);
-    let series = rows.into_iter().map(|(labels, _, seconds)| (labels, seconds));
+    let series = rows.iter().map(|(labels, _, seconds, _)| (labels.clone(), *seconds));
     page.each("millrace_group_lag_seconds", "Age of the oldest unread record.", series);
+    let series = rows.into_iter().map(|(labels, .., unmeasured)| (labels, unmeasured));
+    let help = "Partitions whose end or oldest unread record could not be read.";
+    page.each("millrace_group_unmeasured_partitions", help, series);
     let members: BTreeMap<_, _> = named.iter().map(|(it, _)| (&it.id, it.members)).collect_map();
     let series = members.into_iter().map(|(id, members)| (label("group", id), members));
     page.each("millrace_group_members", "Members of the group.", series);
     let age = measurement.as_ref().map(|it| it.time.elapsed().as_secs_f64());
+    // A broker that cannot even connect as a client has never measured.
+    let is_due = view.config.metrics.lag_interval_ms > 0 && !view.collector.shards().is_empty();
+    let age = age.or(is_due.then(|| (wall_ms() - view.started_ms).max(0) as f64 / 1e3));
     page.one("millrace_group_measurement_age_seconds", "Time since lag was measured.", age);
     let rebalances = view.collector.sum(|shard| shard.load.activity.rebalances);
     let help = "New generations or assignments of the groups on this node.";

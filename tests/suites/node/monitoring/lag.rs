@@ -1,6 +1,9 @@
 //! Consumer lag beside groups that have finished or were abandoned.
 
-use std::{thread, time::Duration};
+use std::{
+    thread,
+    time::{Duration, SystemTime},
+};
 
 use millrace_net::client::{
     config::{ClientConfig, ConsumerConfig},
@@ -74,6 +77,61 @@ fn a_group_whose_unread_records_were_deleted_has_no_age() {
     commit(&mut admin(&broker), "late", "t", &[0]);
     listener.wait_for(&lag("records", "late"), Some(1.0));
     listener.wait_for(&lag("seconds", "late"), Some(0.0));
+}
+
+#[test]
+fn the_oldest_of_many_partitions_is_found_within_four_measurements() {
+    find_the_oldest(200);
+}
+
+#[test]
+#[ignore = "long: 3,000 partitions"]
+fn the_oldest_of_thousands_of_partitions_is_found_within_four_measurements() {
+    find_the_oldest(3_000);
+}
+
+/// A group moves in all partitions. The last two have fewer records than the others, and from
+/// offset 10 on theirs are one and two hours old.
+fn find_the_oldest(partitions: i32) {
+    const MEASUREMENTS: &str = r#"millrace_request_duration_seconds_count{api="ListGroups"}"#;
+    let (broker, listener) = start_broker(&[]);
+    create(&broker, partitions);
+    let producer = producer(&broker.bootstrap(), &[("linger.ms", "200")]);
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
+    let now_ms = i64::try_from(now.as_millis()).expect("a plausible time");
+    for partition in 0..partitions {
+        let hours = i64::from(partition + 3 - partitions).max(0);
+        for offset in 0..if hours > 0 { 20 } else { 30 } {
+            let timestamp_ms = Some(now_ms - if offset < 10 { 0 } else { hours * 3_600_000 });
+            let record = ProducerRecord { timestamp_ms, ..record("t", partition, b"v") };
+            producer.send(&record, None).expect("it is queued");
+        }
+    }
+    producer.flush();
+    let mut admin = admin(&broker);
+    let mut steps = (0..10).cycle();
+    // The offsets of the last two partitions begin at `last`.
+    let mut advance = |group: &str, last: [i64; 2]| {
+        let step = steps.next().expect("it cycles");
+        let starts = (2..partitions).map(|_| 0).chain(last);
+        commit(&mut admin, group, "t", &Vec::from_iter(starts.map(|start| start + step)));
+        listener.scrape()
+    };
+    // It starts far behind, catches up, falls behind in two partitions, and catches up in one.
+    let mut first_lag = None;
+    eventually("the group is seen to be in use", || {
+        let lag = *advance("g", [10, 0]).get(&lag("records", "g"))?;
+        (*first_lag.get_or_insert(lag) - lag != 0.0).then_some(())
+    });
+    for (last, hours) in [([10, 0], 1.0), ([0, 0], 0.0), ([10, 10], 2.0), ([10, 20], 1.0)] {
+        advance("g", last);
+        let before = listener.scrape()[MEASUREMENTS];
+        // The fifth begins after the fourth has ended.
+        let is_later = |page: &BTreeMap<String, f64>| page[MEASUREMENTS] >= before + 5.0;
+        let page = eventually("four measurements", || Some(advance("g", last)).filter(is_later));
+        let seconds = page[&lag("seconds", "g")];
+        assert!((0.0..3_600.0).contains(&(seconds - hours * 3_600.0)), "{last:?}: {seconds}");
+    }
 }
 
 #[test]
