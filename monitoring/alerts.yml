@@ -1,15 +1,55 @@
-# Alert rules for Prometheus. They expect one job per cluster, and the node alert the name `millrace`.
+# Alert rules for Prometheus. They expect one job per cluster.
 groups:
   - name: millrace
     rules:
       - alert: MillraceNodeDown
-        expr: up{job="millrace"} == 0
+        expr: up{job="millrace"} == 0 or (up == 0 and on (job) max_over_time(millrace_build_info[1d]))
         for: 30s
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} does not respond"
           description: "Check the process and its host. Its partitions have other leaders if they have replicas."
+
+      - alert: MillraceNoMetrics
+        expr: >-
+          (count by (job) (max_over_time(millrace_build_info[1d])) unless on (job) millrace_build_info)
+          or absent_over_time(millrace_build_info[1d])
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node of the cluster {{ $labels.job }} reports metrics"
+          description: "The other alerts cannot fire. Check the nodes and the targets of Prometheus."
+
+      - alert: MillraceBrokerNotScraped
+        expr: >-
+          max by (job) (millrace_cluster_brokers{state="online"})
+          > count by (job) (count by (job, instance) (millrace_shard_report_age_seconds))
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Not all of the {{ $value }} online brokers report metrics"
+          description: "No alert covers the partitions and groups of the others. Give each a millrace.metrics.listener, and scrape it."
+
+      - alert: MillraceBrokerOffline
+        expr: max by (job) (millrace_cluster_brokers{state="fenced"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} brokers are offline"
+          description: "`millrace cluster health` names them. Start them, or decommission those that are gone for good."
+
+      - alert: MillraceVoterUnreachable
+        expr: max by (job) (millrace_cluster_unreachable_voters and millrace_controller_active == 1) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The controller does not hear from {{ $value }} voters"
+          description: "Stop no other voter until they are back. `millrace cluster health` names them."
 
       - alert: MillraceNodeNotReady
         expr: millrace_ready == 0
@@ -66,7 +106,10 @@ groups:
           description: "Check the followers' disks and the network."
 
       - alert: MillraceUncleanElection
-        expr: increase(millrace_unclean_leader_elections_total[10m]) > 0
+        # A counter can rise before the first scrape after a startup.
+        expr: >-
+          increase(millrace_unclean_leader_elections_total[10m]) > 0
+          or (millrace_unclean_leader_elections_total > 0 and time() - process_start_time_seconds < 600)
         labels:
           severity: critical
         annotations:
@@ -89,6 +132,15 @@ groups:
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} refuse appends"
           description: "They are corrupt, out of space or could not be opened. The log gives the reason."
+
+      - alert: MillraceCorruptReplicas
+        expr: millrace_corrupt_replicas > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} replicas on {{ $labels.instance }} have corrupt or missing records"
+          description: "`millrace cluster health` names the partitions, and docs/recovery.md has the steps."
 
       - alert: MillraceLimitAlmostReached
         expr: millrace_limit_used_ratio >= 0.8
@@ -184,7 +236,7 @@ groups:
             `millrace cluster balance --by load`, or add partitions to the busy topic.
 
       - alert: MillraceCompactionFailing
-        expr: increase(millrace_compaction_failures_total[30m]) > 0
+        expr: millrace_compaction_stopped_logs > 0 or increase(millrace_compaction_failures_total[30m]) > 0
         for: 15m
         labels:
           severity: warning
@@ -202,7 +254,8 @@ groups:
           description: "The log names the clients' addresses."
 
       - alert: MillraceConsumerLag
-        expr: max by (job, group, topic) (millrace_group_lag_seconds) > 300
+        # The series pauses while the group moves to another coordinator.
+        expr: max by (job, group, topic) (max_over_time(millrace_group_lag_seconds[1m])) > 300
         for: 5m
         labels:
           severity: warning
@@ -227,6 +280,24 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot measure consumer lag"
           description: "It must be able to reach the advertised address of every broker."
+
+      - alert: MillraceLagIncomplete
+        expr: max by (job, group, topic) (millrace_group_unmeasured_partitions) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The lag of group {{ $labels.group }} is unknown in {{ $value }} partitions of {{ $labels.topic }}"
+          description: "They have no reachable leader, or their next record cannot be read. Run `millrace cluster health`."
+
+      - alert: MillraceHangingTransaction
+        expr: millrace_last_stable_offset_age_seconds > 1200
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A transaction has held back a partition on {{ $labels.instance }} for {{ $value | humanizeDuration }}"
+          description: "Its read_committed consumers wait. If no coordinator knows it, `millrace transactions find-hanging` shows it."
 
       - alert: MillraceOldTransaction
         expr: millrace_oldest_transaction_age_seconds > 1200
@@ -292,7 +363,9 @@ groups:
           description: "It uploads nothing, so its disks fill and it has no backup. `millrace cluster health` gives the reason. See Who owns a bucket in docs/tiered-storage.md."
 
       - alert: MillraceTierCorruptObjects
-        expr: increase(millrace_tier_corrupt_objects_total[30m]) > 0
+        expr: >-
+          increase(millrace_tier_corrupt_objects_total[30m]) > 0
+          or (millrace_tier_corrupt_objects_total > 0 and time() - process_start_time_seconds < 1800)
         labels:
           severity: critical
         annotations:

@@ -1,5 +1,5 @@
 # Scrapes the three nodes of `millrace dev-cluster`. For another cluster, list the
-# millrace.metrics.listener of every node. The alerts and the dashboard expect the job name.
+# millrace.metrics.listener of every node. Give each cluster a job of its own.
 global:
   scrape_interval: 5s
   evaluation_interval: 5s

@@ -148,6 +148,17 @@ impl<E: Env> Log<E> {
         self.shared.state.borrow().status.is_suspect()
     }
 
+    /// Whether a reader or the scrubber has met a corrupt or unreadable batch that is not deleted.
+    pub(crate) fn has_unreadable_batch(&self) -> bool {
+        let state = self.shared.state.borrow();
+        state.status.has_unreadable_from(state.offsets.log_start())
+    }
+
+    /// Whether compaction is off until a restart, because it has met batches that it cannot use.
+    pub(crate) fn has_stopped_compaction(&self) -> bool {
+        self.shared.state.borrow().tasks.cleaner.has_given_up()
+    }
+
     /// Whether recovery found corruption.
     pub(crate) fn is_corrupt(&self) -> bool {
         self.shared.state.borrow().status.is_corrupt()

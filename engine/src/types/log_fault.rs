@@ -8,6 +8,10 @@ pub enum LogFault {
     Corrupt,
     /// A write has failed or a file was removed, so the log refuses writes until a restart.
     Failed,
-    /// A leader lacks its oldest segments, and waits for a replica that may have them.
+    /// A leader lacks its oldest segments. If it has followers, it waits for one that has them.
     StartMissing,
+    /// A reader or the scrubber has met a corrupt or unreadable batch. The log still takes writes.
+    CorruptBatch,
+    /// Compaction has met batches that it cannot use, and is off until a restart.
+    CompactionStopped,
 }

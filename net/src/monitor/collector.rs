@@ -11,7 +11,7 @@ use millrace_engine::{
     meta::Image,
     metrics::{DiskMetrics, Distribution},
     shard::{LogSample, MirrorSample, TierSample, load::PartitionLoad},
-    types::{SetAsideUsage, TopicId},
+    types::{Offset, SetAsideUsage, TopicId, TopicPartition},
 };
 
 use super::{process, topic_series::TopicSeries};
@@ -32,6 +32,8 @@ pub(super) struct ShardState {
     pub(super) partitions: Vec<PartitionLoad>,
     /// The share of a core that its thread has used between the last two samples.
     pub(super) cpu_share: f64,
+    /// Since when an open transaction has held each last stable offset where it is.
+    held: HashMap<(TopicPartition, Offset), Instant>,
     heard: Instant,
     has_stopped: bool,
     /// The traffic of its last report, and the seconds that this covers.
@@ -42,6 +44,19 @@ pub(super) struct ShardState {
 impl ShardState {
     pub(super) fn cpu_seconds(&self) -> Option<f64> {
         process::cpu_seconds(self.feed.thread.as_deref()?)
+    }
+
+    /// The longest time for which an open transaction has held a last stable offset.
+    pub(super) fn longest_hold(&self) -> Duration {
+        self.held.values().map(Instant::elapsed).max().unwrap_or_default()
+    }
+
+    fn note_holds(&mut self) {
+        let held = self.logs.iter().filter(|log| log.stable_lag > 0).map(|log| {
+            let key = (log.partition, log.last_stable_offset);
+            (key, self.held.get(&key).copied().unwrap_or_else(Instant::now))
+        });
+        self.held = held.collect();
     }
 
     /// The time since its last report.
@@ -112,6 +127,7 @@ impl Collector {
             load: Load::default(),
             logs: Vec::new(),
             cpu_share: 0.0,
+            held: HashMap::new(),
             heard: Instant::now(),
             has_stopped: false,
             recent: (Vec::new(), 1.0),
@@ -138,6 +154,7 @@ impl Collector {
                     Ok(Report::Logs(logs, mirrors, tiers, partitions)) => {
                         shard.partitions = partitions;
                         (shard.logs, shard.mirrors, shard.tiers) = (logs, mirrors, tiers);
+                        shard.note_holds();
                     }
                     Ok(Report::Clients(pushed)) => self
                         .pushed

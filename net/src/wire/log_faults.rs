@@ -9,7 +9,13 @@ use super::typed::{TaggedField, TaggedFields};
 
 const TAG: u32 = 0x4d56;
 
-const FAULTS: [LogFault; 3] = [LogFault::Corrupt, LogFault::Failed, LogFault::StartMissing];
+const FAULTS: [LogFault; 5] = [
+    LogFault::Corrupt,
+    LogFault::Failed,
+    LogFault::StartMissing,
+    LogFault::CorruptBatch,
+    LogFault::CompactionStopped,
+];
 
 /// The tagged fields of a partition, or with `None` those of a request.
 pub(crate) fn encode(fault: Option<LogFault>) -> TaggedFields {

@@ -22,6 +22,7 @@ use crate::{
         recovery::reindex,
         state::{FileOf, PathGuard, Shared},
     },
+    types::Offset,
 };
 
 /// Reads the segments that are sealed now; returns the first corruption of each.
@@ -35,13 +36,16 @@ pub(crate) async fn scrub<E: Env>(shared: &Rc<Shared<E>>, bytes_per_second: f64)
     for (record, generation) in sealed {
         let throttler =
             Throttler::new(shared.volume.rate_limit(Traffic::Scrubbing), bytes_per_second);
-        let mut scrub = Scrub { shared, record, generation, throttler };
+        let mut scrub = Scrub { shared, record, generation, throttler, intact_end: record.base };
         let found = scrub.run().await.err();
         // The file of a segment that has gone is cut short under its readers.
         let counts = |it: &Error| {
             scrub.should_continue() && it.kind() != Kind::Retry && !it.is_resource_exhaustion()
         };
-        corruption.extend(found.filter(counts));
+        if let Some(error) = found.filter(counts) {
+            cold::note_unreadable(shared, scrub.unreadable_at(&error), &error);
+            corruption.push(error);
+        }
     }
     corruption
 }
@@ -52,12 +56,20 @@ struct Scrub<'a, E: Env> {
     record: SealRecord,
     generation: u64,
     throttler: Throttler,
+    /// The offset after the batches that were found intact.
+    intact_end: Offset,
 }
 
 impl<E: Env> Scrub<'_, E> {
     fn should_continue(&self) -> bool {
         let has_ended = self.shared.state.borrow().status.has_ended();
         !has_ended && cold::is_current(self.shared, self.record.base, self.generation)
+    }
+
+    /// Corruption affects the first batch that is not intact, and any other error the whole file.
+    fn unreadable_at(&self, error: &Error) -> Offset {
+        let last = self.record.end.plus(-1);
+        if error.kind() == Kind::Corrupt { self.intact_end.min(last) } else { last }
     }
 
     async fn run(&mut self) -> Result<()> {
@@ -83,6 +95,7 @@ impl<E: Env> Scrub<'_, E> {
             .up_to(Some(end));
         let mut paused_at = 0;
         while scanner.next().await?.is_some() {
+            self.intact_end = scanner.end();
             let read_bytes = in_memory(scanner.position() - paused_at);
             if read_bytes >= READ_CHUNK_BYTES {
                 paused_at = scanner.position();

@@ -27,6 +27,8 @@ pub(crate) struct Status {
     is_suspect: bool,
     has_inferred_start: bool,
     missing_start: Option<Range<Offset>>,
+    /// The highest offset at which the batches of a log that is in use could not be read.
+    unreadable_at: Option<Offset>,
     /// The number of live [`super::PathGuard`]s.
     path_users: usize,
 }
@@ -68,6 +70,16 @@ impl Status {
     /// Whether recovery found corruption.
     pub(crate) fn is_corrupt(&self) -> bool {
         matches!(self.mode, Mode::Corrupt(_))
+    }
+
+    /// Notes that the batch at `offset` is corrupt, or that its file cannot be read.
+    pub(crate) fn note_unreadable(&mut self, offset: Offset) {
+        self.unreadable_at = self.unreadable_at.max(Some(offset));
+    }
+
+    /// Whether such a batch is known in a log that starts at `log_start`.
+    pub(crate) fn has_unreadable_from(&self, log_start: Offset) -> bool {
+        self.unreadable_at.is_some_and(|offset| offset >= log_start)
     }
 
     /// Notes that recovery left a valid log, which may lack acknowledged records at its end.

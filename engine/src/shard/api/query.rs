@@ -92,18 +92,18 @@ impl<E: Env> Request<E> for FaultyLogs {
     type Response = Vec<(TopicPartition, LogFault)>;
 
     async fn serve(self, shard: Shard<E>) -> Self::Response {
-        let (image, mut found) = (shard.image(), Vec::new());
+        let mut found = Vec::new();
         let check = |partition: &Partition<E>| {
             let (id, log) = (partition.id, partition.log());
-            let state = image.topic_by_id(id.topic).and_then(|it| it.partition(id.partition));
-            let has_followers = partition.leads() && state.is_some_and(|it| it.replicas.len() > 1);
             let fault = match log.failure().map(|it| it.kind()) {
                 _ if shard.log_directories()[partition.directory()].has_failed() => return,
                 // It is being deleted, moved or truncated.
                 Some(Kind::NotOwner) => return,
                 _ if log.is_corrupt() => LogFault::Corrupt,
                 _ if log.may_have_lost_its_end() => LogFault::Failed,
-                _ if has_followers && log.missing_start().is_some() => LogFault::StartMissing,
+                _ if partition.leads() && log.missing_start().is_some() => LogFault::StartMissing,
+                _ if log.has_unreadable_batch() => LogFault::CorruptBatch,
+                _ if log.has_stopped_compaction() => LogFault::CompactionStopped,
                 _ => return,
             };
             found.push((id, fault));

@@ -85,7 +85,7 @@ async fn scrub_all<E: Env>(shard: &Shard<E>, rate: impl Fn() -> f64) {
         };
         for damage in found {
             crate::notice!(error: "millrace: scrubbing found corruption: {damage}; {REMEDY}");
-            shard.faults().inspect(|faults| faults.report_damage(&partition, &damage));
+            partition.report_corruption(&damage);
         }
         shard.env().yield_now().await;
     }

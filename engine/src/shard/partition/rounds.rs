@@ -118,7 +118,7 @@ impl<E: Env> Table<E> {
                 let sample = partition.sample();
                 self.rounds().samples.borrow_mut()[slot] = sample;
                 // A log that was out of space recovers without an event.
-                if sample.has_failed {
+                if sample.has_failed || sample.is_damaged {
                     partition.visit_from(Round::Metrics, AT_ONCE);
                 }
             }
@@ -162,7 +162,12 @@ impl<E: Env> Partition<E> {
             end: offsets.log_end(),
             open_transactions: log.open_transactions(),
             stable_lag: offsets.high_watermark().distance_from(offsets.last_stable_offset()),
+            last_stable_offset: offsets.last_stable_offset(),
             has_failed: log.failure().is_some() || log.is_corrupt(),
+            is_damaged: log.is_corrupt()
+                || log.has_unreadable_batch()
+                || log.missing_start().is_some(),
+            has_stopped_compaction: log.has_stopped_compaction(),
         }
     }
 }

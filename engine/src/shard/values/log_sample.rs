@@ -17,6 +17,12 @@ pub struct LogSample {
     pub open_transactions: usize,
     /// The committed records that open transactions hold back from `read_committed` consumers.
     pub stable_lag: i64,
+    /// The first of those records.
+    pub last_stable_offset: Offset,
     /// Whether it refuses appends, because it is corrupt, has failed or is out of space.
     pub has_failed: bool,
+    /// Whether it is known to have corrupt or missing records.
+    pub is_damaged: bool,
+    /// Whether its compaction is off until a restart.
+    pub has_stopped_compaction: bool,
 }

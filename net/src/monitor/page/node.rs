@@ -68,13 +68,25 @@ pub(super) fn cluster(page: &mut Page, view: &View<'_>, census: &Census) {
     let help = "The highest protocol level that this node supports.";
     page.one("millrace_protocol_level_supported", help, u64::from(PROTOCOL_LEVEL_MAX));
     let (online, fenced) = view.brokers();
-    let brokers = [(label("state", "online"), online), (label("state", "fenced"), fenced)];
+    // A node without metadata knows of no fault, and must not report that there is none.
+    let known = |count| view.image.map(|_| count);
+    let brokers = [("online", online), ("fenced", fenced)];
+    let brokers = brokers.map(|(state, count)| (label("state", state), known(count as u64)));
     page.each("millrace_cluster_brokers", "Registered brokers.", brokers);
     let topics = view.image.map(|image| image.topic_count());
     page.one("millrace_cluster_topics", "Topics in the cluster.", topics);
-    page.one("millrace_cluster_partitions", "Partitions in the cluster.", census.cluster.all);
+    page.one(
+        "millrace_cluster_partitions",
+        "Partitions in the cluster.",
+        known(census.cluster.all),
+    );
     let help = "Partitions in the cluster that have no leader.";
-    page.one("millrace_cluster_offline_partitions", help, census.cluster.offline);
+    page.one("millrace_cluster_offline_partitions", help, known(census.cluster.offline));
+    let members = view.quorum.iter().flat_map(|quorum| &quorum.members);
+    let silent = members.filter(|it| it.is_voter && Some(it.node) != view.node());
+    let help = "Voters that this node has not heard from a moment ago.";
+    let silent = silent.filter(|it| !it.is_reachable()).count();
+    page.one("millrace_cluster_unreachable_voters", help, silent);
 }
 
 pub(super) fn replicas(page: &mut Page, view: &View<'_>, census: &Census) {
@@ -82,6 +94,9 @@ pub(super) fn replicas(page: &mut Page, view: &View<'_>, census: &Census) {
     page.one("millrace_replicas", "Replicas on this node.", census.replicas);
     let help = "Replicas on this node that are not open or refuse appends.";
     page.one("millrace_failed_replicas", help, view.failed_replicas());
+    let help = "Replicas on this node that are known to have corrupt or missing records.";
+    let damaged = view.collector.logs().filter(|log| log.is_damaged).count();
+    page.one("millrace_corrupt_replicas", help, damaged);
     let help = "Followers on this node that refuse to drop committed records.";
     page.one(
         "millrace_diverged_replicas",
@@ -186,6 +201,9 @@ pub(super) fn compaction(page: &mut Page, collector: &Collector) {
     page.one("millrace_compaction_seconds_total", "Duration of all compaction passes.", seconds);
     let help = "Logs that were due for compaction at the last check.";
     page.one("millrace_compaction_due_logs", help, sum(|it| it.compactions_due));
+    let stopped = collector.logs().filter(|log| log.has_stopped_compaction).count();
+    let help = "Logs whose compaction is off until a restart.";
+    page.one("millrace_compaction_stopped_logs", help, stopped);
 }
 
 pub(super) fn transactions(page: &mut Page, collector: &Collector) {
@@ -202,6 +220,9 @@ pub(super) fn transactions(page: &mut Page, collector: &Collector) {
     let lag = collector.logs().map(|log| log.stable_lag).max().unwrap_or(0);
     let help = "Most records of a replica between its last stable offset and its high watermark.";
     page.one("millrace_last_stable_offset_lag_records", help, lag);
+    let held = collector.shards().iter().map(ShardState::longest_hold).max().unwrap_or_default();
+    let help = "Longest time for which an open transaction has held a last stable offset.";
+    page.one("millrace_last_stable_offset_age_seconds", help, held.as_secs_f64());
 }
 
 pub(super) fn mirrors(page: &mut Page, collector: &Collector) {

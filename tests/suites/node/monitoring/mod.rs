@@ -8,6 +8,7 @@ mod console_details;
 mod console_records;
 mod console_search;
 mod console_users;
+mod faults;
 mod lag;
 mod mirror;
 mod port_mapping;

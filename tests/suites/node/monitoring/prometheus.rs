@@ -112,6 +112,7 @@ fn prometheus_fills_the_dashboard_and_alerts_on_a_killed_node() {
     prometheus.wait_for_data("count(kafka_server_replicamanager_leadercount) == 3");
     prometheus.wait_for_data(r#"kafka_network_requestmetrics_totaltimems{quantile="0.99"} > 0"#);
     promtool(&["check", "rules", "alerts.yml"], "");
+    promtool(&["test", "rules", "../tests/fixtures/alert-cases.yml"], "");
     promtool(&["check", "config", "prometheus.yml"], "");
     for listener in &listeners {
         // The JMX exporter's names break the naming rules that promtool checks.

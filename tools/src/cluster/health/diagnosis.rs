@@ -70,7 +70,10 @@ impl Diagnosis {
         diagnosis.check_queues(survey);
         for error in &survey.gaps {
             let message = format!("The metadata is incomplete: {error}.");
-            let advice = "Try again, or pass another broker's address.";
+            let advice = match error.is_authorization_failure() {
+                true => "Give this user Describe on all topics, or their partitions go unchecked.",
+                false => "Try again, or pass another broker's address.",
+            };
             diagnosis.add("metadata_incomplete", [], message, advice);
         }
         if let moving @ 1.. = survey.layout.moving.len() {

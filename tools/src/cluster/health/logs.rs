@@ -42,10 +42,26 @@ fn describe(fault: LogFault) -> (&'static str, &'static str, &'static str) {
         ),
         LogFault::StartMissing => (
             "logs_start_missing",
-            "whose leader lacks its oldest segments, so the followers wait",
-            "Start all replicas, because one may still have these records. To give the records up \
-             on all replicas, run `millrace topics delete-records` with the partition's earliest \
-             offset. For a compacted topic, see \"Missing files\" in docs/reference/failures.md.",
+            "whose leader lacks its oldest segments",
+            "Start all replicas, because one may still have these records, and the followers wait \
+             for it. Without other replicas, put the files back while the broker is stopped. To \
+             give the records up, run `millrace topics delete-records` with the partition's \
+             earliest offset. For a compacted topic, see \"Missing files\" in \
+             docs/reference/failures.md.",
+        ),
+        LogFault::CorruptBatch => (
+            "logs_corrupt_batch",
+            "with a corrupt or unreadable batch, at which consumers stop",
+            "The log is copied again if another replica is in sync. Otherwise run `millrace log \
+             verify` on the partition's directory. Then restore the segment from a backup, or \
+             delete the records up to the end of that batch, which loses them. See \"Corrupt \
+             segments\" in docs/recovery.md.",
+        ),
+        LogFault::CompactionStopped => (
+            "logs_compaction_stopped",
+            "whose compaction has stopped, so the log keeps growing",
+            "The broker's log names the cause, which is usually a corrupt batch. Run `millrace log \
+             verify` on the partition's directory, repair what it names, and restart the broker.",
         ),
         _ => (
             "logs_failed",

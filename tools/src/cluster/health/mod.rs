@@ -37,8 +37,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 ///
 /// A cluster is healthy if it has a controller, all voters and brokers respond, no disk has failed
 /// or is nearly full, set-aside records are within their budget, the bucket of tiered storage
-/// works, the clocks agree, no share group is stalled, and all partitions have a leader and all
-/// their replicas in sync.
+/// works, the clocks agree, no share group is stalled, no log is known to be corrupt, and all
+/// partitions have a leader and all their replicas in sync.
 #[derive(Debug, Args)]
 #[command(mut_arg("timeout_ms", |arg| arg.help(
     "How long a node may take for a response, in ms or with a unit [default: 5000]"

@@ -89,14 +89,9 @@ impl Surveyor {
         let layout = Layout::new(cluster, fenced, &settings)
             .with_partitions(moving.unwrap_or_default(), metadata);
         let in_sync_min = in_sync_min(&mut admin, &layout);
-        Ok(Survey {
-            brokers: self.ask_brokers(&layout)?,
-            layout,
-            quorum,
-            in_sync_min,
-            leaderless,
-            gaps,
-        })
+        let brokers = self.ask_brokers(&layout)?;
+        gaps.extend(hidden_topic(&mut admin, &layout, &brokers));
+        Ok(Survey { brokers, layout, quorum, in_sync_min, leaderless, gaps })
     }
 
     fn connect(&self, address: String) -> Result<Admin> {
@@ -156,6 +151,26 @@ fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
     // They only lead to notes, and hosted services may refuse to show them.
     let settings = admin.describe_configs(&Resource::Broker(id), None).unwrap_or_default();
     Ok(Disks { clocks, settings, log_dirs, slow_dirs, faults, set_aside, bucket, stalls, limits })
+}
+
+/// The refusal for a topic that the brokers store, and that the metadata hides from this user.
+fn hidden_topic(
+    admin: &mut Admin,
+    layout: &Layout,
+    brokers: &BTreeMap<i32, Result<Disks>>,
+) -> Option<ClientError> {
+    let logs = brokers.values().flatten().flat_map(|it| &it.log_dirs).flat_map(|it| &it.logs);
+    let mut names: BTreeSet<_> = logs.map(|log| log.topic.as_str()).collect();
+    for (topic, _) in layout.partitions.keys() {
+        names.remove(&**topic);
+    }
+    // The others were created or deleted in between.
+    let names: Vec<_> = names.into_iter().take(TOPICS_READ_MAX).collect();
+    if names.is_empty() {
+        return None;
+    }
+    let topics = admin.metadata(Some(&names)).ok()?.topics;
+    topics.values().filter_map(|it| it.failure()).find(ClientError::is_authorization_failure)
 }
 
 /// A cluster that does not describe its quorum is taken to have a controller.

@@ -89,6 +89,11 @@ impl Cleaner {
         self.phase == Phase::Running
     }
 
+    /// See [`Self::give_up`].
+    pub(crate) fn has_given_up(&self) -> bool {
+        matches!(self.phase, Phase::GivenUp)
+    }
+
     /// Allows no more passes in this process.
     pub(crate) fn give_up(&mut self) {
         assert!(!self.is_running(), "the pass that failed has ended");
