@@ -151,6 +151,13 @@ impl Links {
         Instant::now() + Duration::from_millis(self.config.default_api_timeout_ms)
     }
 
+    /// The deadline of a request to one of several brokers. One that does not respond may have used
+    /// up `deadline`, and the others still get a moment.
+    pub(super) fn extended(&self, deadline: Instant) -> Instant {
+        let least_ms = self.config.default_api_timeout_ms.min(BACKOFF_MAX_MS);
+        deadline.max(Instant::now() + Duration::from_millis(least_ms))
+    }
+
     /// Sends `request` to the broker `node_id` without retrying. A failed link is closed.
     ///
     /// # Errors
@@ -341,7 +348,11 @@ impl Links {
         if !code.is_none() {
             return Err(ClientError::refused(code, None).during("metadata"));
         }
-        self.cluster.merge(Cluster::of(response, Instant::now()));
+        let newer = Cluster::of(response, Instant::now());
+        if topics.is_none() {
+            self.cluster.topics.retain(|name, _| newer.topics.contains_key(name));
+        }
+        self.cluster.merge(newer);
         let brokers = &self.cluster.brokers;
         self.open.retain(|node_id, _| brokers.contains_key(node_id));
         Ok(())

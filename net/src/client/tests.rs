@@ -124,8 +124,9 @@ impl Answer {
         let api_versions_request =
             ApiVersionsResponse { api_keys: List::Values(&offers), ..nothing };
         let (mut before, mut id) = (encoded(3, 0, &api_versions_request), 1);
-        if matches!(key, ApiKey::ListOffsets | ApiKey::DeleteRecords) {
-            // The leader is looked for first.
+        let changes = [ApiKey::CreateTopics, ApiKey::DeleteTopics, ApiKey::CreatePartitions];
+        if matches!(key, ApiKey::ListOffsets | ApiKey::DeleteRecords) || changes.contains(&key) {
+            // The topic is looked up first.
             before.extend(encoded(metadata, id, &cluster()));
             id += 1;
         }

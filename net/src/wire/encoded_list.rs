@@ -5,7 +5,7 @@ use millrace_engine::io::buf::{Chain, Slice};
 
 use super::{
     ApiId, ApiKey, EncodeError, ErrorCode, ErrorCodes, Message, Sink,
-    typed::{Encodable, Throttled, Unencoded, to_bytes},
+    typed::{Encodable, TaggedFields, Throttled, Unencoded, to_bytes},
 };
 
 /// The size of the pieces in which the entries are kept.
@@ -21,13 +21,15 @@ pub(crate) struct EncodedList<R> {
     rest: Vec<u8>,
     errors: Vec<ErrorCode>,
     failure: Option<EncodeError>,
+    /// The tagged fields of the response, which follow the list.
+    pub(crate) tags: TaggedFields,
 }
 
 impl<R> EncodedList<R> {
     /// `head` has the other fields. Its list is empty, and it has no tagged fields.
     pub(crate) fn new(head: R, version: i16) -> Self {
-        let (count, pieces, rest, errors, failure) = Default::default();
-        Self { head, version, count, pieces, rest, errors, failure }
+        let (count, pieces, rest, errors, failure, tags) = Default::default();
+        Self { head, version, count, pieces, rest, errors, failure, tags }
     }
 
     /// Adds an entry. Its `error_code` is counted in the metrics.
@@ -65,7 +67,13 @@ impl<R: Message + Encodable> Message for EncodedList<R> {
         out.length(Some(self.count));
         out.link(&self.pieces);
         out.put(&self.rest);
-        out.tag_count(0);
+        let small = |count: usize| u32::try_from(count).expect("our own tagged fields are short");
+        out.tag_count(small(self.tags.iter().count()));
+        for field in self.tags.iter() {
+            out.uvarint(field.tag());
+            out.uvarint(small(field.data().len()));
+            out.put(field.data());
+        }
     }
 }
 

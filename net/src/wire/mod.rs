@@ -11,6 +11,7 @@
 
 pub mod api_versions;
 pub(crate) mod clocks;
+pub(crate) mod coverage;
 mod cursor;
 pub(crate) mod election_wait;
 mod encoded_list;

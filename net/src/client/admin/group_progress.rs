@@ -3,15 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
-    Admin, GroupKind, PartitionErrors, checked, group_survey::offsets_at, groups::retriable_first,
-    missing, settled,
+    Admin, GroupKind, PartitionErrors, checked, doubt::Doubt, group_survey::offsets_at,
+    groups::retriable_first, missing, settled,
 };
 use crate::{
     client::{
         error::{ClientError, Result},
         group::{Committed, Offsets},
     },
-    wire::queues,
     wire::typed::{
         alter_share_group_offsets::{
             AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
@@ -24,6 +23,7 @@ use crate::{
             DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
         },
     },
+    wire::{ErrorCode, queues},
 };
 
 /// The offsets of a group, and its lag.
@@ -33,17 +33,24 @@ pub struct GroupProgress {
     /// The lag that the broker reports, if this is a share group.
     share_lags: Option<BTreeMap<(Arc<str>, i32), i64>>,
     stalls: BTreeMap<(Arc<str>, i32), String>,
+    errors: PartitionErrors,
 }
 
 impl GroupProgress {
     fn of_consumers(offsets: Offsets) -> Self {
-        Self { offsets, share_lags: None, stalls: BTreeMap::new() }
+        Self { offsets, share_lags: None, stalls: BTreeMap::new(), errors: PartitionErrors::new() }
     }
 
     /// The committed offsets, or the start offsets of a share group.
     #[must_use]
     pub fn offsets(&self) -> &Offsets {
         &self.offsets
+    }
+
+    /// The partitions of a share group whose start offset could not be read.
+    #[must_use]
+    pub fn errors(&self) -> &PartitionErrors {
+        &self.errors
     }
 
     /// The partitions in which a share group waits for an operator, each with the cause. Only
@@ -85,7 +92,7 @@ impl Admin {
     /// Returns how far a group of `kind` has read. An unknown group has no offsets.
     ///
     /// # Errors
-    /// The broker's error for the group. A partition with an error has no lag.
+    /// The broker's error for the group. Those of partitions are in [`GroupProgress::errors`].
     pub fn group_progress(&mut self, id: &str, kind: GroupKind) -> Result<GroupProgress> {
         let mut stalls = BTreeMap::new();
         if kind != GroupKind::Share {
@@ -104,10 +111,15 @@ impl Admin {
             }
         })?;
         let (mut offsets, mut lags) = (Offsets::new(), BTreeMap::new());
+        let mut errors = PartitionErrors::new();
         for topic in &topics {
             let name: Arc<str> = topic.topic_name.as_str().into();
-            for it in topic.partitions.iter().filter(|it| it.error_code == 0) {
+            for it in &topic.partitions {
                 let key = (name.clone(), it.partition_index);
+                if let Err(error) = checked(it.error_code, it.error_message.as_deref()) {
+                    errors.extend((!error.is_unknown_topic()).then_some((key, error)));
+                    continue;
+                }
                 let mut start = Committed::at(it.start_offset);
                 start.leader_epoch = it.leader_epoch;
                 let stall = queues::decode_cause(&it.unknown_tagged_fields);
@@ -116,7 +128,7 @@ impl Admin {
                 offsets.extend((it.start_offset >= 0).then_some((key, start)));
             }
         }
-        Ok(GroupProgress { offsets, share_lags: Some(lags), stalls })
+        Ok(GroupProgress { offsets, share_lags: Some(lags), stalls, errors })
     }
 
     /// Sets start offsets of an inactive share group, and creates the group if needed. The group
@@ -168,17 +180,20 @@ impl Admin {
             topic.topic_name = (*name).into();
             request.topics.push(topic);
         }
-        self.at_coordinator(id, |links, node_id, deadline| {
-            let response = links.call_node(node_id, &request, deadline)?;
-            checked(response.error_code, response.error_message.as_deref())?;
+        let mut doubt = Doubt::default();
+        let refused = self.at_coordinator(id, |links, node_id, deadline| {
+            let response = doubt.note(links.call_node(node_id, &request, deadline))?;
+            doubt.note(checked(response.error_code, response.error_message.as_deref()))?;
             let mut refused = BTreeMap::new();
             for it in response.responses {
-                if let Err(error) = settled(it.error_code, it.error_message.as_deref())? {
+                let result = doubt.note(settled(it.error_code, it.error_message.as_deref()))?;
+                if let Err(error) = doubt.settle(result, ErrorCode::UnknownTopicOrPartition) {
                     refused.insert(it.topic_name.into_string(), error);
                 }
             }
             Ok(refused)
-        })
+        });
+        doubt.conclude(refused)
     }
 }
 
@@ -191,7 +206,7 @@ mod tests {
         let key = (Arc::<str>::from("t"), 0);
         let lag = |offset: Option<i64>, end| {
             let offsets = offset.map(|it| (key.clone(), Committed::at(it))).into_iter().collect();
-            GroupProgress { offsets, share_lags: None, stalls: BTreeMap::new() }.lag(&key, end)
+            GroupProgress::of_consumers(offsets).lag(&key, end)
         };
         assert_eq!((lag(Some(3), Some(10)), lag(Some(12), Some(10))), (Some(7), Some(0)));
         assert_eq!((lag(None, Some(10)), lag(Some(3), None)), (None, None));

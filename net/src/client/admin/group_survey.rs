@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
-use super::{Admin, GroupKind, checked, missing, settled};
+use super::{Admin, GroupKind, GroupListing, checked, missing, settled};
 use crate::{
     client::{
         error::{ClientError, Result},
@@ -16,7 +16,6 @@ use crate::{
             describe_share_group_offsets::{
                 DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
             },
-            list_groups::ListGroupsRequest,
             offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseGroup},
         },
     },
@@ -47,35 +46,40 @@ impl Admin {
     /// transaction is changing are reported as pending, from Kafka 3.0 on.
     ///
     /// # Errors
-    /// If any broker does not respond, because the list would be incomplete.
+    /// If any coordinator is unavailable, because the list would be incomplete.
     pub fn survey_groups(&mut self, is_stable: bool) -> Result<BTreeMap<String, SurveyedGroup>> {
-        self.call(|links, deadline| {
-            links.refresh(Some(&[]), false, deadline)?;
-            let mut groups = BTreeMap::new();
-            for node_id in Vec::from_iter(links.cluster().brokers.keys().copied()) {
-                let mut listed =
-                    links.call_node(node_id, &ListGroupsRequest::default(), deadline)?;
-                checked(listed.error_code, None)?;
-                listed.groups.retain(|it| !it.group_type.eq_ignore_ascii_case("share"));
-                for chunk in listed.groups.chunks(GROUPS_PER_REQUEST) {
-                    let ids = Vec::from_iter(chunk.iter().map(|it| it.group_id.as_str()));
-                    let found = offsets_at(links, node_id, &ids, is_stable, deadline)?;
-                    for (listing, result) in chunk.iter().zip(found) {
-                        let mut group = match result {
-                            Err(error) if error.is_retriable() => return Err(error),
-                            Err(error) if error.is_unknown_group() => continue,
-                            Err(error) => {
-                                SurveyedGroup { error: Some(error), ..Default::default() }
-                            }
-                            Ok(group) => group,
-                        };
-                        group.is_empty = matches!(listing.group_state.as_str(), "Empty" | "Dead");
-                        groups.insert(listing.group_id.as_str().to_owned(), group);
-                    }
+        let mut by_coordinator = BTreeMap::<i32, Vec<GroupListing>>::new();
+        for (node_id, listing) in self.groups_with_coordinators()?.complete()? {
+            if listing.kind() != GroupKind::Share {
+                by_coordinator.entry(node_id).or_default().push(listing);
+            }
+        }
+        let mut groups = BTreeMap::new();
+        for (node_id, listed) in by_coordinator {
+            for chunk in listed.chunks(GROUPS_PER_REQUEST) {
+                let ids = Vec::from_iter(chunk.iter().map(|it| it.group_id.as_str()));
+                let deadline = self.links.deadline();
+                let found = offsets_at(&mut self.links, node_id, &ids, is_stable, deadline);
+                let found = match found {
+                    Err(error) if error.is_retriable() => vec![Err(error); ids.len()],
+                    found => found?,
+                };
+                for (listing, result) in chunk.iter().zip(found) {
+                    let mut group = match result {
+                        // Its coordinator may have moved since the listing.
+                        Err(error) if error.is_retriable() => {
+                            self.survey_group(&listing.group_id, listing.kind(), is_stable)?
+                        }
+                        Err(error) if error.is_unknown_group() => continue,
+                        Err(error) => SurveyedGroup { error: Some(error), ..Default::default() },
+                        Ok(group) => group,
+                    };
+                    group.is_empty = matches!(listing.state.as_str(), "Empty" | "Dead");
+                    groups.insert(listing.group_id.clone(), group);
                 }
             }
-            Ok(groups)
-        })
+        }
+        Ok(groups)
     }
 
     /// Reads the offsets of one group, which no broker needs to list, or the start offsets of a

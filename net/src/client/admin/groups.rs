@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
-use super::{Admin, checked, missing};
+use millrace_engine::types::lean::LeanSort;
+
+use super::{Admin, Listing, checked, doubt::Doubt, listing::Part, missing};
 use crate::{
     client::{
         cluster::Broker,
@@ -14,7 +16,7 @@ use crate::{
         links::Links,
     },
     wire::{
-        ErrorCode, list_version,
+        ErrorCode, coverage, list_version,
         typed::{
             StrBytes,
             consumer_group_describe::{ConsumerGroupDescribeRequest, Member},
@@ -33,6 +35,12 @@ const CONSUMERS: &str = "consumer";
 
 /// The state of a group that there is not.
 const DEAD: &str = "Dead";
+
+/// The leaders of this topic coordinate the groups.
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// The first version of ListGroups with tagged fields.
+const TAGS_SINCE: i16 = 3;
 
 /// One entry of a ListGroups response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,29 +95,35 @@ impl Admin {
     /// Lists all groups, sorted by ID.
     ///
     /// # Errors
-    /// If any broker does not respond, because the list would be incomplete.
+    /// If any coordinator is unavailable, because the list would be incomplete.
     pub fn list_groups(&mut self) -> Result<Vec<GroupListing>> {
-        let cluster = self.metadata(Some(&[]))?;
-        let mut groups = BTreeMap::new();
-        for &node_id in cluster.brokers.keys() {
-            groups.extend(self.groups_at(node_id)?.into_iter().map(|it| (it.group_id.clone(), it)));
-        }
-        Ok(groups.into_values().collect())
+        self.list_available_groups()?.complete()
+    }
+
+    /// As [`Admin::list_groups`], but at the timeout it returns the groups of the available
+    /// coordinators.
+    ///
+    /// # Errors
+    /// If no broker responds or the request is rejected.
+    pub fn list_available_groups(&mut self) -> Result<Listing<GroupListing>> {
+        let Listing { entries, gap } = self.groups_with_coordinators()?;
+        Ok(Listing { entries: entries.into_iter().map(|(_, group)| group).collect(), gap })
+    }
+
+    /// The groups, sorted by ID, each with the node ID of its coordinator.
+    pub(super) fn groups_with_coordinators(&mut self) -> Result<Listing<(i32, GroupListing)>> {
+        let mut listing = self.list_everywhere(OFFSETS_TOPIC, |links, node_id, deadline| {
+            let (groups, covered) = listed_at(links, node_id, deadline)?;
+            Ok((Vec::from_iter(groups.into_iter().map(|it| (node_id, it))), covered))
+        })?;
+        listing.entries.lean_sort_by(|one, other| one.1.group_id.cmp(&other.1.group_id));
+        listing.entries.dedup_by(|one, other| one.1.group_id == other.1.group_id);
+        Ok(listing)
     }
 
     /// The groups of one broker, in no order.
     pub(crate) fn groups_at(&mut self, node_id: i32) -> Result<Vec<GroupListing>> {
-        let response = self.call(|links, deadline| {
-            let response = links.call_node(node_id, &ListGroupsRequest::default(), deadline)?;
-            checked(response.error_code, None).map(|()| response)
-        })?;
-        let listings = response.groups.into_iter().map(|group| GroupListing {
-            group_id: group.group_id.into_string(),
-            protocol_type: group.protocol_type.into_string(),
-            state: group.group_state.into_string(),
-            group_type: group.group_type.into_string(),
-        });
-        Ok(listings.collect())
+        Ok(self.call(|links, deadline| listed_at(links, node_id, deadline))?.0)
     }
 
     /// The wanted brokers, each with a number that changes with its groups, if it tells one.
@@ -186,11 +200,15 @@ impl Admin {
     pub fn delete_group(&mut self, group_id: &str) -> Result<()> {
         let mut request = DeleteGroupsRequest::default();
         request.groups_names = vec![group_id.into()];
-        self.at_coordinator(group_id, |links, node_id, deadline| {
-            let response = links.call_node(node_id, &request, deadline)?;
-            let result = response.results.first().ok_or_else(|| missing("the group"))?;
-            checked(result.error_code, result.error_message.as_deref())
-        })
+        let mut doubt = Doubt::default();
+        let result = self.at_coordinator(group_id, |links, node_id, deadline| {
+            let deleted = links.call_node(node_id, &request, deadline).and_then(|response| {
+                let result = response.results.first().ok_or_else(|| missing("the group"))?;
+                checked(result.error_code, result.error_message.as_deref())
+            });
+            doubt.settle(deleted, ErrorCode::GroupIdNotFound)
+        });
+        doubt.conclude(result)
     }
 
     /// Returns a group's committed offsets. An unknown group has none.
@@ -262,9 +280,12 @@ impl Admin {
         members: &[Leaving],
         reason: &str,
     ) -> Result<Vec<Result<()>>> {
-        self.at_coordinator(group_id, |links, node_id, deadline| {
-            remove(links, node_id, group_id, members, Some(reason), deadline)
-        })
+        let mut doubt = Doubt::default();
+        let results = self.at_coordinator(group_id, |links, node_id, deadline| {
+            doubt.note(remove(links, node_id, group_id, members, Some(reason), deadline))
+        });
+        let results = doubt.conclude(results)?.into_iter();
+        Ok(results.map(|it| doubt.settle(it, ErrorCode::UnknownMemberId)).collect())
     }
 
     /// Runs `attempt` at the group's coordinator under the retry rule.
@@ -279,6 +300,26 @@ impl Admin {
         });
         result.map_err(|error| error.during(&format!("group {group_id}")))
     }
+}
+
+fn listed_at(links: &mut Links, node_id: i32, deadline: Instant) -> Result<Part<GroupListing>> {
+    let request = |version: i16| {
+        let mut request = ListGroupsRequest::default();
+        if version >= TAGS_SINCE {
+            request.unknown_tagged_fields = coverage::asking();
+        }
+        request
+    };
+    let response = links.call_node_as(node_id, i16::MAX, request, deadline)?;
+    checked(response.error_code, None)?;
+    let covered = coverage::decode(&response.unknown_tagged_fields);
+    let listings = response.groups.into_iter().map(|group| GroupListing {
+        group_id: group.group_id.into_string(),
+        protocol_type: group.protocol_type.into_string(),
+        state: group.group_state.into_string(),
+        group_type: group.group_type.into_string(),
+    });
+    Ok((listings.collect(), covered))
 }
 
 /// What passes by itself fails the attempt, so that it is made again; all else is told.

@@ -1,8 +1,9 @@
 //! Changes the voters of the metadata quorum (KIP-853), and unregisters brokers.
 
-use super::{Admin, checked};
+use super::{Admin, checked, doubt::Doubt};
 use crate::{
     client::error::Result,
+    wire::ErrorCode,
     wire::typed::{
         Uuid, add_raft_voter::AddRaftVoterRequest, remove_raft_voter::RemoveRaftVoterRequest,
         unregister_broker::UnregisterBrokerRequest,
@@ -18,8 +19,12 @@ impl Admin {
         let mut request = AddRaftVoterRequest::default();
         (request.cluster_id, request.voter_id) = (None, node_id);
         request.timeout_ms = self.broker_timeout_ms() / 2;
-        let response = self.call(|links, deadline| links.call_any(&request, deadline))?;
-        checked(response.error_code, response.error_message.as_deref())
+        let mut doubt = Doubt::default();
+        let result = self
+            .call(|links, deadline| doubt.note(links.call_any(&request, deadline)))
+            .and_then(|response| checked(response.error_code, response.error_message.as_deref()));
+        let result = doubt.settle(result, ErrorCode::DuplicateVoter);
+        doubt.conclude(result)
     }
 
     /// Removes a voter, which stays an observer while it runs. [`Admin::describe_quorum`] has its
@@ -31,8 +36,12 @@ impl Admin {
         let mut request = RemoveRaftVoterRequest::default();
         (request.cluster_id, request.voter_id) = (None, node_id);
         request.voter_directory_id = Uuid::from_bytes(directory_id);
-        let response = self.call(|links, deadline| links.call_any(&request, deadline))?;
-        checked(response.error_code, response.error_message.as_deref())
+        let mut doubt = Doubt::default();
+        let result = self
+            .call(|links, deadline| doubt.note(links.call_any(&request, deadline)))
+            .and_then(|response| checked(response.error_code, response.error_message.as_deref()));
+        let result = doubt.settle(result, ErrorCode::VoterNotFound);
+        doubt.conclude(result)
     }
 
     /// Removes a broker from the metadata.
@@ -42,7 +51,7 @@ impl Admin {
     pub fn unregister_broker(&mut self, node_id: i32) -> Result<()> {
         let mut request = UnregisterBrokerRequest::default();
         request.broker_id = node_id;
-        self.call(|links, deadline| {
+        self.change(ErrorCode::BrokerIdNotRegistered, |links, deadline| {
             let response = links.call_any(&request, deadline)?;
             checked(response.error_code, response.error_message.as_deref())
         })

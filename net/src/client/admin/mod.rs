@@ -2,7 +2,8 @@
 //!
 //! Each call is retried until it succeeds, fails with a non-retriable error or exceeds
 //! `default.api.timeout.ms`. A call for several topics or partitions returns one result for each,
-//! so that one failure does not hide the other results.
+//! so that one failure does not hide the other results. A change does not fail because an earlier
+//! attempt of the same call has already applied it.
 
 mod acls;
 mod batches;
@@ -10,6 +11,7 @@ mod browse;
 mod client_metrics;
 mod configs;
 mod deletions;
+mod doubt;
 mod elections;
 mod features;
 mod group_details;
@@ -17,6 +19,7 @@ mod group_progress;
 mod group_survey;
 mod groups;
 mod leaderless;
+mod listing;
 mod load;
 mod log_dirs;
 mod membership;
@@ -33,11 +36,13 @@ mod users;
 
 use std::time::Instant;
 
+use millrace_engine::types::lean::LeanSort;
+
 use super::{
     cluster::{Broker, Cluster},
     codes::checked,
     config::ClientConfig,
-    error::{ClientError, Result},
+    error::{ClientError, Kind, Result},
     links::Links,
     security::ClientSecurity,
 };
@@ -57,6 +62,7 @@ pub use group_progress::GroupProgress;
 pub use group_survey::SurveyedGroup;
 pub use groups::{GroupDescription, GroupListing, GroupMember, PartitionErrors};
 pub use leaderless::{Leaderless, LeaderlessPartitions};
+pub use listing::Listing;
 pub use log_dirs::{LogDir, LogSize};
 pub use millrace_engine::acl::{
     Acl, Entry as AclEntry, Filter as AclFilter, Operation, PatternFilter, PatternType,
@@ -148,7 +154,7 @@ impl Admin {
         Ok(cluster)
     }
 
-    /// As [`Admin::metadata`], but nothing is kept from earlier calls, such as a deleted topic.
+    /// As [`Admin::metadata`], but nothing is kept from earlier calls, such as a later leader.
     ///
     /// # Errors
     /// If no broker responds.
@@ -182,6 +188,26 @@ impl Admin {
             .filter(|it| it.is_fenced)
             .map(broker)
             .collect())
+    }
+
+    /// Lists the online brokers and the offline ones, as of one moment. A broker before Kafka 4.0
+    /// names no offline ones.
+    ///
+    /// # Errors
+    /// If no broker responds or the request is rejected.
+    pub fn online_and_fenced_brokers(&mut self) -> Result<(Vec<Broker>, Vec<Broker>)> {
+        let response = match self.cluster_response(true) {
+            // The common version lacks the field.
+            Err(error) if error.kind() == Kind::Invalid => self.cluster_response(false)?,
+            response => response?,
+        };
+        let of = |is_fenced: bool| {
+            let all = response.brokers.iter();
+            let mut some = Vec::from_iter(all.filter(|it| it.is_fenced == is_fenced).map(broker));
+            some.lean_sort_by_key(|it| it.node_id);
+            some
+        };
+        Ok((of(false), of(true)))
     }
 
     fn cluster_response(&mut self, includes_fenced: bool) -> Result<DescribeClusterResponse> {
@@ -225,8 +251,5 @@ fn settled(code: i16, message: Option<&str>) -> Result<Result<()>> {
 }
 
 fn missing(what: &str) -> ClientError {
-    ClientError::new(
-        super::error::Kind::Protocol,
-        format!("the broker's response is missing {what}"),
-    )
+    ClientError::new(Kind::Protocol, format!("the broker's response is missing {what}"))
 }

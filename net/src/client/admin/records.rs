@@ -1,6 +1,6 @@
 //! Offsets of partitions, and deletion of records below one.
 
-use std::{collections::BTreeMap, sync::Arc, thread, time::Instant};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use super::{Admin, checked, missing};
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
         config::IsolationLevel,
         error::{ClientError, Result, no_leader},
         group::Partitions,
-        links::{Backoff, Links},
+        links::Links,
     },
     wire::typed::{
         StrBytes,
@@ -145,8 +145,9 @@ impl Admin {
         Ok(offsets)
     }
 
-    /// Looks up the offset `spec` of each of `partitions`, with one request per leader. Retriable
-    /// partition errors are retried a few times, and an unreachable leader until the timeout.
+    /// Looks up the offset `spec` of each of `partitions`, with one request per leader. It is meant
+    /// for callers that poll: retriable partition errors are retried only a few times, and an
+    /// unreachable leader until the timeout.
     ///
     /// # Errors
     /// If no broker responds. A partition that is unknown, or has no reachable leader, has an
@@ -156,38 +157,60 @@ impl Admin {
         partitions: &Partitions,
         spec: OffsetSpec,
     ) -> Result<ListedOffsets> {
+        self.look_up_offsets(partitions, spec, ATTEMPTS)
+    }
+
+    /// As [`Admin::list_offsets_of`], but every retriable error is retried until the timeout.
+    ///
+    /// # Errors
+    /// As [`Admin::list_offsets_of`].
+    pub fn wait_for_offsets_of(
+        &mut self,
+        partitions: &Partitions,
+        spec: OffsetSpec,
+    ) -> Result<ListedOffsets> {
+        self.look_up_offsets(partitions, spec, usize::MAX)
+    }
+
+    /// `attempts` limits the retries for errors of partitions.
+    fn look_up_offsets(
+        &mut self,
+        partitions: &Partitions,
+        spec: OffsetSpec,
+        mut attempts: usize,
+    ) -> Result<ListedOffsets> {
         let mut found = ListedOffsets::new();
-        let mut left = partitions.clone();
-        let mut backoff = Backoff::new(self.links.config().retry_backoff_ms);
-        for attempt in 0..ATTEMPTS {
-            if left.is_empty() {
-                break;
-            }
-            if attempt > 0 {
-                thread::sleep(backoff.next_wait());
-            }
-            let mut has_metadata = false;
-            let called = self.call(|links, deadline| {
-                let level = IsolationLevel::ReadUncommitted;
-                let (answers, unreachable) =
-                    offsets_at_leaders(links, &left, spec, level, || deadline)?;
-                has_metadata = true;
-                found.extend(answers);
-                left.retain(|one| found.get(one).is_none_or(is_worth_a_retry));
-                unreachable.map_or(Ok(()), Err)
-            });
-            match called {
-                Err(error)
-                    if has_metadata
-                        && error.is_retriable()
-                        && found.values().any(Result::is_ok) =>
-                {
-                    break;
-                }
-                called => called?,
-            }
+        if partitions.is_empty() {
+            return Ok(found);
         }
-        Ok(found)
+        let mut left = partitions.clone();
+        let mut is_unreachable = true;
+        let least = self.links.extended(Instant::now()).duration_since(Instant::now());
+        let called = self.call(|links, deadline| {
+            let level = IsolationLevel::ReadUncommitted;
+            let each = || deadline.max(Instant::now() + least);
+            let (answers, unreachable) = offsets_at_leaders(links, &left, spec, level, each)?;
+            found.extend(answers);
+            is_unreachable = unreachable.is_some();
+            let mut retry = None;
+            left.retain(|key| {
+                let Some(Err(error)) = found.get(key) else { return false };
+                // A new leader may not have heard of its topic yet.
+                let has_leader = links.cluster().leader(&key.0, key.1).is_some();
+                let may_pass = error.is_retriable() && (has_leader || !error.is_unknown_topic());
+                if may_pass && retry.is_none() {
+                    retry = Some(error.clone());
+                }
+                may_pass
+            });
+            attempts = attempts.saturating_sub(1);
+            unreachable.or(retry.filter(|_| attempts > 0)).map_or(Ok(()), Err)
+        });
+        let has_response = !is_unreachable || found.values().any(Result::is_ok);
+        match called {
+            Err(error) if !error.is_retriable() || !has_response => Err(error),
+            _ => Ok(found),
+        }
     }
 
     /// Deletes the records of a partition below `offset` (-1: all); returns the new log start.
@@ -213,10 +236,6 @@ impl Admin {
             Ok(result.low_watermark)
         })
     }
-}
-
-fn is_worth_a_retry(result: &Result<ListedOffset>) -> bool {
-    result.as_ref().is_err_and(|it| it.is_retriable() && !it.is_unknown_topic())
 }
 
 /// One attempt to ask the leaders of `partitions` for an offset of each. `deadline` gives the

@@ -5,7 +5,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use millrace_engine::types::lean::LeanSort;
 
 use super::{
-    Admin, checked, missing,
+    Admin, Listing, checked,
+    listing::Part,
+    missing,
     records::{known_leader, leader_of},
 };
 use crate::{
@@ -15,6 +17,7 @@ use crate::{
         links::Links,
         transaction::init_producer_id,
     },
+    wire::coverage,
     wire::typed::{
         StrBytes,
         describe_producers::{self, DescribeProducersRequest, TopicRequest},
@@ -23,6 +26,9 @@ use crate::{
         write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest},
     },
 };
+
+/// The leaders of this topic coordinate the transactions.
+const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 
 /// The most partitions that one DescribeProducers request names, as in Kafka's tool.
 const PARTITIONS_PER_REQUEST: usize = 500;
@@ -102,23 +108,33 @@ impl Admin {
     /// Lists the transactional IDs that `filter` selects, sorted by ID.
     ///
     /// # Errors
-    /// If any broker does not respond, because the list would be incomplete. `Invalid` for an
+    /// If any coordinator is unavailable, because the list would be incomplete. `Invalid` for an
     /// unknown state.
     pub fn list_transactions(
         &mut self,
         filter: &TransactionFilter,
     ) -> Result<Vec<TransactionListing>> {
-        self.call(|links, deadline| {
-            links.refresh(Some(&[]), false, deadline)?;
-            let brokers: Vec<i32> = links.cluster().brokers.keys().copied().collect();
-            let mut listed = BTreeMap::new();
-            for coordinator in brokers {
-                for listing in transactions_at(links, coordinator, filter, deadline)? {
-                    listed.insert(listing.transactional_id.clone(), listing);
-                }
-            }
-            Ok(listed.into_values().collect())
-        })
+        self.list_available_transactions(filter)?.complete()
+    }
+
+    /// As [`Admin::list_transactions`], but at the timeout it returns the IDs of the available
+    /// coordinators.
+    ///
+    /// # Errors
+    /// If no broker responds or the request is rejected.
+    pub fn list_available_transactions(
+        &mut self,
+        filter: &TransactionFilter,
+    ) -> Result<Listing<TransactionListing>> {
+        let mut listing = self
+            .list_everywhere(TRANSACTION_STATE_TOPIC, |links, id, deadline| {
+                transactions_at(links, id, filter, deadline)
+            })?;
+        listing
+            .entries
+            .lean_sort_by(|one, other| one.transactional_id.cmp(&other.transactional_id));
+        listing.entries.dedup_by(|one, other| one.transactional_id == other.transactional_id);
+        Ok(listing)
     }
 
     /// Like [`Admin::list_transactions`], for one broker.
@@ -127,7 +143,7 @@ impl Admin {
         coordinator: i32,
         filter: &TransactionFilter,
     ) -> Result<Vec<TransactionListing>> {
-        self.call(|links, deadline| transactions_at(links, coordinator, filter, deadline))
+        Ok(self.call(|links, deadline| transactions_at(links, coordinator, filter, deadline))?.0)
     }
 
     /// Describes a transactional ID.
@@ -234,8 +250,9 @@ fn transactions_at(
     coordinator: i32,
     filter: &TransactionFilter,
     deadline: Instant,
-) -> Result<Vec<TransactionListing>> {
+) -> Result<Part<TransactionListing>> {
     let mut request = ListTransactionsRequest::default();
+    request.unknown_tagged_fields = coverage::asking();
     request.state_filters = filter.states.iter().map(|it| it.as_str().into()).collect();
     request.producer_id_filters.clone_from(&filter.producer_ids);
     request.duration_filter = filter.min_duration_ms.unwrap_or(-1).max(-1);
@@ -245,13 +262,14 @@ fn transactions_at(
     if let Some(state) = response.unknown_state_filters.first() {
         return Err(unknown_state(state.as_str()));
     }
+    let covered = coverage::decode(&response.unknown_tagged_fields);
     let listed = response.transaction_states.into_iter().map(|entry| TransactionListing {
         transactional_id: entry.transactional_id.into_string(),
         coordinator,
         producer_id: entry.producer_id,
         state: entry.transaction_state.into_string(),
     });
-    Ok(listed.collect())
+    Ok((listed.collect(), covered))
 }
 
 fn unknown_state(state: &str) -> ClientError {
@@ -314,7 +332,7 @@ fn producers_at(
             found.insert((name.clone(), index), producers);
         }
     }
-    Ok(found)
+    if found.len() < partitions.len() { Err(missing("a partition")) } else { Ok(found) }
 }
 
 fn producer(state: &describe_producers::ProducerState) -> ProducerState {

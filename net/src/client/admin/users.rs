@@ -105,7 +105,7 @@ impl Admin {
 
     /// Kafka takes only one change for each user in a request.
     fn alter_credential(&mut self, request: &AlterUserScramCredentialsRequest) -> Result<()> {
-        self.call(|links, deadline| {
+        self.change(ErrorCode::ResourceNotFound, |links, deadline| {
             let response = links.call_any(request, deadline)?;
             let result = response.results.first().ok_or_else(|| missing("the user"))?;
             checked(result.error_code, result.error_message.as_deref())

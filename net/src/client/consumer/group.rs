@@ -155,6 +155,14 @@ impl Consumer {
         self.positions.iter().map(|it| (it.topic.clone(), it.partition)).collect()
     }
 
+    /// Why a subscribed consumer does not know its partitions yet. `None` if it does.
+    #[must_use]
+    pub fn join_problem(&self) -> Option<ClientError> {
+        let membership = self.group.as_ref()?.membership.as_ref().filter(|it| !it.is_settled())?;
+        let rebalancing = || ClientError::refused(ErrorCode::RebalanceInProgress, None);
+        Some(membership.last_error().cloned().unwrap_or_else(rebalancing))
+    }
+
     /// Synchronously commits the offsets of all records that polls have returned, for the assigned
     /// partitions.
     ///

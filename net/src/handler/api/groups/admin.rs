@@ -17,7 +17,7 @@ use super::{Broker, ask, bytes, code_of_group_refusal, gather::gather};
 use crate::{
     handler::shared::{Guard, Peer, ResourceType, Steps, fan_out, filled},
     wire::{
-        ApiId, ErrorCode, list_version,
+        ApiId, ErrorCode, coverage, list_version,
         typed::{
             StrBytes,
             delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse},
@@ -117,8 +117,15 @@ pub(in crate::handler) async fn list_groups(
     request: ListGroupsRequest,
 ) -> ListGroupsResponse {
     let image = broker.image();
+    let response = |groups: Vec<ListedGroup>, count: usize, covered: Vec<i32>| {
+        let is_asked = coverage::is_asked(&request.unknown_tagged_fields);
+        let tags = is_asked.then(|| coverage::encode(count, covered)).unwrap_or_default();
+        filled!(ListGroupsResponse { groups: groups, unknown_tagged_fields: tags })
+    };
     // No group was ever asked for.
-    let Some(topic) = image.topic(OFFSETS_TOPIC) else { return ListGroupsResponse::default() };
+    let Some(topic) = image.topic(OFFSETS_TOPIC) else {
+        return response(Vec::new(), 0, Vec::new());
+    };
     let partitions = (0..).map(PartitionIndex).take(topic.partitions.len());
     let coordinators = partitions.map(|partition| TopicPartition { topic: topic.id, partition });
     let coordinators: Vec<_> = coordinators.filter(|it| broker.is_asked_about(*it)).collect();
@@ -142,9 +149,11 @@ pub(in crate::handler) async fn list_groups(
     let sees_all = sees(Resource::CLUSTER);
     let count = outcomes.iter().flatten().flatten().map(Vec::len).sum();
     let (mut groups, mut steps) = (Vec::with_capacity(count), Steps::new(broker.shard.env()));
-    for outcome in outcomes {
+    let mut covered = Vec::new();
+    for (coordinator, outcome) in coordinators.iter().zip(outcomes) {
         match outcome {
             Some(Ok(listed)) => {
+                covered.push(coordinator.partition.0);
                 for group in listed {
                     if sees_all || sees(ResourceType::Group.named(&group.group)) {
                         groups.push(list_one(group));
@@ -160,7 +169,7 @@ pub(in crate::handler) async fn list_groups(
             None => return unlisted(ErrorCode::InvalidRequest),
         }
     }
-    filled!(ListGroupsResponse { groups: groups })
+    response(groups, topic.partitions.len(), covered)
 }
 
 /// The wanted states or types, in lower case. An empty filter passes every name.

@@ -21,7 +21,7 @@ use crate::{
     },
     limits::DESCRIBED_BYTES_MAX,
     wire::{
-        ApiId, EncodedList, ErrorCode,
+        ApiId, EncodedList, ErrorCode, coverage,
         typed::{
             StrBytes,
             describe_transactions::{
@@ -143,10 +143,12 @@ async fn list(
             && is_match.as_ref().is_none_or(|is_match| is_match(&it.id))
             && guard.allows(Operation::Describe, ResourceType::TransactionalId.named(&it.id))
     };
-    let Some(topic) = image.topic(TRANSACTION_STATE_TOPIC) else { return Ok(listed) };
-    let partitions = (0..).map(PartitionIndex).take(topic.partitions.len());
-    let coordinators = partitions.map(|partition| TopicPartition { topic: topic.id, partition });
+    let topic = image.topic(TRANSACTION_STATE_TOPIC);
+    let (topic, count) = topic.map(|it| (it.id, it.partitions.len())).unwrap_or_default();
+    let partitions = (0..).map(PartitionIndex).take(count);
+    let coordinators = partitions.map(|partition| TopicPartition { topic, partition });
     let mut steps = Steps::new(env);
+    let mut covered = Vec::new();
     for coordinator in coordinators.filter(|it| broker.is_asked_about(*it)) {
         let all = match broker.shard.call_transactions(coordinator, Call::List).await {
             Ok(Response::Listed(all)) => all,
@@ -154,6 +156,7 @@ async fn list(
             Ok(_) | Err(Refusal::NotCoordinator) => continue,
             Err(refusal) => return Err(code_of(refusal, true)),
         };
+        covered.push(coordinator.partition.0);
         for it in all {
             steps.count(1).await;
             if is_wanted(&it) {
@@ -163,6 +166,9 @@ async fn list(
                 return Err(ErrorCode::InvalidRequest);
             }
         }
+    }
+    if coverage::is_asked(&request.unknown_tagged_fields) {
+        listed.tags = coverage::encode(count, covered);
     }
     Ok(listed)
 }
