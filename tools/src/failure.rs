@@ -11,6 +11,8 @@ pub enum Failure {
     Line(String),
     /// As [`Failure::Line`], with an exit code of its own.
     Coded(String, u8),
+    /// As [`Failure::Line`], for a result with gaps. Kafka's scripts exit with 0.
+    Incomplete(String),
     /// Whoever read our output has gone; nobody wants a word about it.
     ReaderGone,
 }
@@ -22,6 +24,14 @@ impl Failure {
     /// A failure with one line.
     pub fn line(message: impl Into<String>) -> Self {
         Self::Line(message.into())
+    }
+
+    /// The failure of output that precedes a change. A reader that has gone is then no success.
+    pub fn before_change(self) -> Self {
+        match self {
+            Self::ReaderGone => Self::line("standard output was closed; nothing was changed"),
+            other => other,
+        }
     }
 
     /// A failed write of output.
@@ -36,7 +46,9 @@ impl Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Line(message) | Self::Coded(message, _) => out.write_str(message),
+            Self::Line(message) | Self::Coded(message, _) | Self::Incomplete(message) => {
+                out.write_str(message)
+            }
             Self::ReaderGone => out.write_str("standard output is closed"),
         }
     }
@@ -58,7 +70,7 @@ impl From<millrace_engine::error::Error> for Failure {
 pub fn exit_code(outcome: Outcome) -> ExitCode {
     match outcome {
         Ok(()) | Err(Failure::ReaderGone) => ExitCode::SUCCESS,
-        Err(Failure::Line(message)) => {
+        Err(Failure::Line(message) | Failure::Incomplete(message)) => {
             millrace_engine::notice!(error: "millrace: {message}");
             ExitCode::FAILURE
         }

@@ -17,6 +17,7 @@ mod csv_rows;
 mod daemon;
 mod dev_cluster;
 mod failure;
+mod gaps;
 mod groups;
 mod json;
 mod log;
@@ -24,6 +25,7 @@ mod logging;
 mod manual;
 mod mirror;
 mod offsets;
+mod online;
 mod output;
 mod pattern;
 mod places;
@@ -49,7 +51,7 @@ mod users;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use failure::Outcome;
+use failure::{Failure, Outcome};
 
 /// A Kafka-compatible message broker that fsyncs records before it acknowledges them.
 #[derive(Debug, Parser)]
@@ -194,7 +196,14 @@ fn run() -> ExitCode {
     }
     let matches = command_line::parse(definition, &arguments);
     match matches.and_then(|matches| Millrace::from_arg_matches(&matches)) {
-        Ok(millrace) => failure::exit_code(millrace.command.run()),
+        Ok(millrace) => match millrace.command.run() {
+            // Kafka's tools succeed with a partial result, and scripts rely on their exit codes.
+            Err(Failure::Incomplete(message)) if is_script => {
+                millrace_engine::notice!("millrace: {message}");
+                ExitCode::SUCCESS
+            }
+            outcome => failure::exit_code(outcome),
+        },
         Err(error) => usage::explain(&error),
     }
 }

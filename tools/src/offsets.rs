@@ -3,11 +3,16 @@
 use std::str::FromStr;
 
 use clap::{Args, Subcommand};
-use millrace_net::client::{admin::OffsetSpec, cluster::Cluster, group::Partitions};
+use millrace_net::client::{
+    admin::{OffsetSpec, PartitionOffsets},
+    cluster::{Cluster, TopicInfo},
+    group::Partitions,
+};
 
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
+    gaps::Gaps,
     json::Json,
     output::Output,
     pattern::Pattern,
@@ -123,39 +128,62 @@ impl Get {
         let mut admin = self.administration.connect()?;
         let cluster = admin.metadata(None)?;
         let wanted = self.wanted(&cluster);
+        let mut gaps = Gaps::default();
+        let topics = cluster.topics.values().filter(|it| self.takes_topic(it));
+        topics.for_each(|topic| gaps.check_topic(topic));
         if wanted.is_empty() {
+            gaps.fail(Ok(()))?;
             return Err(Failure::line("no partition matches the given topics and partitions"));
         }
-        let (mut output, mut objects) = (Output::new(), Vec::new());
-        for ((topic, partition), found) in admin.list_offsets_of(&wanted, self.time)? {
-            let offset = match found {
-                Ok(found) if found.offset >= 0 => found.offset,
-                // No record is of such a time.
-                Ok(_) => continue,
-                Err(error) => {
-                    millrace_engine::notice!("millrace: skipping {topic}-{partition}: {error}");
-                    continue;
-                }
-            };
-            if self.json {
-                objects.push(Json::Object(vec![
-                    ("topic", (&*topic).into()),
-                    ("partition", partition.into()),
-                    ("offset", offset.into()),
-                ]));
-            } else {
-                output.escaped_line(&format!("{topic}:{partition}:{offset}"))?;
+        for pattern in
+            self.topic.iter().chain(self.topic_partitions.iter().flat_map(|it| &it.topic))
+        {
+            if let Pattern::Name(name) = pattern
+                && !cluster.topics.contains_key(name)
+            {
+                gaps.add(format_args!("topic {name}"), "it does not exist");
             }
         }
+        let mut offsets = PartitionOffsets::new();
+        for (key, found) in admin.wait_for_offsets_of(&wanted, self.time)? {
+            match found {
+                // A negative offset says that no record is of such a time.
+                Ok(found) => offsets.extend((found.offset >= 0).then_some((key, found.offset))),
+                Err(error) => gaps.add_partition(&key, error),
+            }
+        }
+        gaps.finish(self.print(&offsets))
+    }
+
+    fn print(&self, offsets: &PartitionOffsets) -> Outcome {
         if self.json {
-            output.line(&Json::List(objects).to_string())?;
+            let objects = offsets.iter().map(|((topic, partition), offset)| {
+                Json::Object(vec![
+                    ("topic", (&**topic).into()),
+                    ("partition", (*partition).into()),
+                    ("offset", (*offset).into()),
+                ])
+            });
+            return objects.collect::<Json>().print();
+        }
+        let mut output = Output::new();
+        for ((topic, partition), offset) in offsets {
+            output.escaped_line(&format!("{topic}:{partition}:{offset}"))?;
         }
         output.flush()
     }
 
+    /// Whether the flags can select any partition of `topic`.
+    fn takes_topic(&self, topic: &TopicInfo) -> bool {
+        let takes = |pattern: &Pattern| pattern.takes(&topic.name);
+        let ranges = &self.topic_partitions;
+        !(self.exclude_internal_topics && topic.internal)
+            && (self.topic.is_empty() || self.topic.iter().any(takes))
+            && (ranges.is_empty() || ranges.iter().any(|it| it.topic.as_ref().is_none_or(takes)))
+    }
+
     fn wanted(&self, cluster: &Cluster) -> Partitions {
-        let topics = cluster.topics.values();
-        let topics = topics.filter(|info| !(self.exclude_internal_topics && info.internal));
+        let topics = cluster.topics.values().filter(|topic| self.takes_topic(topic));
         let all = topics.flat_map(|info| {
             info.partitions.iter().map(move |it| (info.name.as_str(), it.partition))
         });
@@ -163,8 +191,7 @@ impl Get {
             if !self.topic_partitions.is_empty() {
                 return self.topic_partitions.iter().any(|it| it.takes(topic, partition));
             }
-            (self.topic.is_empty() || self.topic.iter().any(|pattern| pattern.takes(topic)))
-                && (self.partitions.is_empty() || self.partitions.contains(&partition))
+            self.partitions.is_empty() || self.partitions.contains(&partition)
         };
         all.filter(|(topic, partition)| is_wanted(topic, *partition))
             .map(|(topic, partition)| (topic.into(), partition))

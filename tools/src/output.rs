@@ -48,15 +48,18 @@ impl Output {
     }
 }
 
+/// Prints `lines`, with control characters escaped.
+pub fn print_lines(lines: &[String]) -> Outcome {
+    let mut output = Output::new();
+    lines.iter().try_for_each(|line| output.escaped_line(line))?;
+    output.flush()
+}
+
 /// Asks `question`, and fails unless the answer is yes.
 pub fn confirm(question: &str) -> Outcome {
     let mut output = Output::new();
-    match output.bytes(format!("{question} [y/N] ").as_bytes()).and_then(|()| output.flush()) {
-        Err(Failure::ReaderGone) => {
-            return Err(Failure::line("standard output was closed; nothing was changed"));
-        }
-        asked => asked?,
-    }
+    let asked = output.bytes(format!("{question} [y/N] ").as_bytes()).and_then(|()| output.flush());
+    asked.map_err(Failure::before_change)?;
     let mut answer = String::new();
     let is_read = io::stdin().read_line(&mut answer).is_ok();
     if is_read && matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes") {

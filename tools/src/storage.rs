@@ -112,8 +112,8 @@ fn info(settings: &Settings) -> Outcome {
             None => unformatted.push(format!("{dir} is not formatted")),
         }
     }
-    output.flush()?;
-    if unformatted.is_empty() { Ok(()) } else { Err(Failure::line(unformatted.join("; "))) }
+    let printed = output.flush();
+    if unformatted.is_empty() { printed } else { Err(Failure::line(unformatted.join("; "))) }
 }
 
 fn feature(text: &str) -> Result<String, String> {

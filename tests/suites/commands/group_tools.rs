@@ -219,8 +219,6 @@ fn a_partition_without_a_leader_keeps_no_other_from_being_read() {
             outcome(&server, &format!("kafka-console-consumer {flags} --timeout-ms 120000"));
         assert_eq!((code, printed.as_str()), (Some(0), expected), "{flags}: {said}");
     }
-    let (code, _, said) = outcome(&server, "consume --topic t --timeout-ms 200");
-    assert!(code == Some(0) && said.contains("may be missing: t-0"), "{said}");
     let to_end = "consume --topic t --from-beginning -e --consumer-property";
     let (code, printed, said) = outcome(&server, &format!("{to_end} default.api.timeout.ms=2000"));
     assert_eq!((code, printed.as_str()), (Some(1), "b c d"), "{said}");
@@ -252,7 +250,7 @@ fn a_leader_that_clients_cannot_reach_hides_no_other_partitions_offsets() {
     link.create_topic("t", 3).expect("one partition on each broker");
     cluster.wait_for("t", "it has leaders", |it| it.leader > 0);
     let (code, printed, said) = outcome(&server, "offsets get --topic t --timeout-ms 2s");
-    assert_eq!((code, printed.matches("t:").count()), (Some(0), 2), "{printed}: {said}");
+    assert_eq!((code, printed.matches("t:").count()), (Some(1), 2), "{printed}: {said}");
     assert!(said.contains("skipping t-") && said.contains("address of broker 1"), "{said}");
 }
 

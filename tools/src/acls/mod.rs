@@ -12,6 +12,7 @@ use millrace_engine::acl::{Acl, Entry, Filter, PatternFilter};
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
+    gaps::Gaps,
     json::Json,
     output::Output,
 };
@@ -117,24 +118,32 @@ impl Change {
             additions.push((resource, entries.into_iter().map(acl).collect::<Vec<_>>()));
         }
         let (mut admin, mut output) = (self.administration.connect()?, Output::new());
+        // A reader that has gone must not stop the additions.
+        let mut printed = Ok(());
+        let mut print = |line: String| {
+            if printed.is_ok() {
+                printed = output.line(&line);
+            }
+        };
         for (resource, mut acls) in additions {
             let existing = admin.describe_acls(&resource.filter())?;
             for acl in acls.extract_if(.., |acl| existing.contains(acl)) {
                 let entry = shown::entry(&acl.entry);
-                output.line(&format!("Acl (pattern={resource}, entry={entry}) already exists."))?;
+                print(format!("Acl (pattern={resource}, entry={entry}) already exists."));
             }
             if !acls.is_empty() {
                 admin.create_acls(&acls)?;
                 let entries = shown::entries(acls.iter().map(|acl| &acl.entry));
-                output.line(&format!("Adding ACLs for resource `{resource}`: \n {entries}"))?;
+                print(format!("Adding ACLs for resource `{resource}`: \n {entries}"));
             }
         }
-        output.flush()
+        printed.and_then(|()| output.flush())
     }
 
     fn remove(&self) -> Outcome {
         let removals = self.rules.on(&self.resources)?;
         let mut admin = self.administration.connect()?;
+        let mut gaps = Gaps::default();
         for (resource, entries) in removals {
             let exactly = |entry: &Entry| Filter {
                 principal: Some(entry.principal.to_string()),
@@ -150,18 +159,26 @@ impl Change {
                 (what, entries.iter().map(exactly).collect())
             };
             let question = format!("Are you sure you want to {what} resource filter `{resource}`?");
-            if (self.force || confirm(&question)?) && admin.delete_acls(&filters)?.is_empty() {
-                millrace_engine::notice!("millrace: no ACL matched for {resource}");
+            if !self.force && !confirm(&question)? {
+                continue;
+            }
+            // A retry after a lost response finds nothing left, so the deletion alone cannot tell.
+            let mut matched = Vec::new();
+            for filter in &filters {
+                matched.extend(admin.describe_acls(filter)?);
+            }
+            if admin.delete_acls(&filters)?.is_empty() && matched.is_empty() {
+                gaps.add(&resource, "no ACL matched; see `millrace acls list`");
             }
         }
-        Ok(())
+        gaps.finish(Ok(()))
     }
 }
 
 fn confirm(question: &str) -> Outcome<bool> {
     let (mut output, mut answer) = (Output::new(), String::new());
-    output.line(&format!("{question} (y/n)"))?;
-    output.flush()?;
+    let asked = output.line(&format!("{question} (y/n)")).and_then(|()| output.flush());
+    asked.map_err(|it| Failure::line(format!("{it}; pass --force to remove the ACLs")))?;
     match io::stdin().read_line(&mut answer) {
         Ok(1..) => Ok(["y", "yes"].iter().any(|yes| answer.trim().eq_ignore_ascii_case(yes))),
         _ => Err(Failure::line("no answer on standard input; pass --force to remove the ACLs")),

@@ -86,7 +86,7 @@ mod tests {
         fs::remove_dir_all(&folder).expect("it is ours");
         match outcome {
             Ok(()) => None,
-            Err(Failure::Line(_)) => Some(1),
+            Err(Failure::Line(_) | Failure::Incomplete(_)) => Some(1),
             Err(Failure::Coded(_, code)) => Some(code),
             Err(Failure::ReaderGone) => panic!("nobody reads here"),
         }

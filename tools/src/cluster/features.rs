@@ -6,13 +6,15 @@ use millrace_net::client::{
 };
 
 use super::{Query, of_broker};
-use crate::{failure::Outcome, json::Json, output::Output};
+use crate::{failure::Outcome, gaps::Gaps, json::Json, online, output::Output};
 
 /// Prints the features, of which all brokers know the same levels.
 pub fn features(query: &Query) -> Outcome {
-    let nodes = ask(query)?;
+    let (nodes, gaps) = ask(query)?;
+    // Only JSON has an entry for each broker.
     if query.json {
-        return print_json(&nodes, "features", |node| node.features.iter().map(feature).collect());
+        let list = |node: &NodeFeatures| node.features.iter().map(feature).collect();
+        return gaps.finish(print_json(&nodes, "features", list));
     }
     let mut output = Output::new();
     if let Some((_, node)) = nodes.first() {
@@ -23,12 +25,16 @@ pub fn features(query: &Query) -> Outcome {
 
 /// Prints the requests of each broker.
 pub fn api_versions(query: &Query) -> Outcome {
-    let nodes = ask(query)?;
-    if query.json {
-        return print_json(&nodes, "apis", |node| node.apis.iter().map(api).collect());
-    }
+    let (nodes, gaps) = ask(query)?;
+    gaps.finish(match query.json {
+        true => print_json(&nodes, "apis", |node| node.apis.iter().map(api).collect()),
+        false => print_apis(&nodes),
+    })
+}
+
+fn print_apis(nodes: &[(Broker, NodeFeatures)]) -> Outcome {
     let mut output = Output::new();
-    for (broker, node) in &nodes {
+    for (broker, node) in nodes {
         let rack = broker.rack.as_deref().unwrap_or("null");
         let (address, id) = (broker.address(), broker.node_id);
         output.escaped_line(&format!("{address} (id: {id} rack: {rack} isFenced: false) -> ("))?;
@@ -38,14 +44,15 @@ pub fn api_versions(query: &Query) -> Outcome {
     output.flush()
 }
 
-fn ask(query: &Query) -> Outcome<Vec<(Broker, NodeFeatures)>> {
+fn ask(query: &Query) -> Outcome<(Vec<(Broker, NodeFeatures)>, Gaps)> {
     let mut admin = query.administration.connect()?;
     let mut nodes = Vec::new();
-    for broker in admin.describe_cluster()?.brokers {
+    let mut gaps = Gaps::default();
+    for broker in online::brokers(&mut admin, &mut gaps)? {
         let node = admin.features(broker.node_id)?;
         nodes.push((broker, node));
     }
-    Ok(nodes)
+    Ok((nodes, gaps))
 }
 
 /// As `kafka-features.sh` prints them.

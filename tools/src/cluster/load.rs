@@ -13,6 +13,7 @@ use super::{
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
+    gaps::Gaps,
     json::Json,
     output::Output,
     table::Table,
@@ -72,8 +73,9 @@ impl Load {
             }
         }
         layout.nodes.retain(|id, _| self.broker.is_empty() || self.broker.contains(id));
+        let mut gaps = Gaps::default();
         for (id, _) in layout.nodes.iter().filter(|it| !it.1.is_online && !it.1.is_decommissioned) {
-            millrace_engine::notice!("millrace: broker {id} is offline, so its load is missing");
+            gaps.add(format_args!("broker {id}"), format_args!("broker {id} is offline"));
         }
         let mut brokers = Vec::new();
         for (id, mut shards) in read_loads(&mut admin, &layout)? {
@@ -87,13 +89,12 @@ impl Load {
         let silent: Vec<_> = brokers.iter().filter(|it| it.2.is_empty()).map(|it| it.0).collect();
         if silent.len() == brokers.len() {
             return Err(Failure::line(unreported(&silent)));
-        } else if !silent.is_empty() {
-            millrace_engine::notice!("millrace: {}", unreported(&silent));
         }
+        silent.iter().for_each(|id| gaps.add(format_args!("broker {id}"), unreported(&[*id])));
         let shards = brokers.iter().flat_map(|(broker, directories, shards)| {
             shards.iter().map(|load| Shard { broker: *broker, directories, load })
         });
-        self.print(&layout, &shards.collect::<Vec<_>>())
+        gaps.finish(self.print(&layout, &shards.collect::<Vec<_>>()))
     }
 
     fn print(&self, layout: &Layout, shards: &[Shard<'_>]) -> Outcome {

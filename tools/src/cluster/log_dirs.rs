@@ -2,13 +2,15 @@
 
 use clap::Args;
 use millrace_engine::types::lean::LeanSort;
-use millrace_net::client::admin::{LogDir, LogSize};
+use millrace_net::client::admin::{Admin, LogDir, LogSize};
 
 use super::layout::list;
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
+    gaps::Gaps,
     json::Json,
+    online,
     output::Output,
     table::{Table, cell},
 };
@@ -44,36 +46,55 @@ impl LogDirs {
         // Scripts give an empty list for all.
         self.topic.retain(|topic| !topic.is_empty());
         let mut admin = self.administration.connect()?;
-        let known: Vec<i32> =
-            admin.describe_cluster()?.brokers.iter().map(|broker| broker.node_id).collect();
-        if let Some(id) = self.broker.iter().find(|id| !known.contains(id)) {
-            let known = list(&known);
-            return Err(Failure::line(format!(
-                "broker {id} does not exist; the broker IDs are {known}"
-            )));
-        }
-        let asked = if self.broker.is_empty() { known } else { self.broker };
+        let mut gaps = Gaps::default();
+        let asked = match self.broker.is_empty() {
+            true => online::brokers(&mut admin, &mut gaps)?.iter().map(|it| it.node_id).collect(),
+            false => self.named(&mut admin)?,
+        };
         let mut brokers: Vec<OfBroker> = Vec::new();
         for &id in &asked {
             let mut dirs = admin.log_dirs(id)?;
             for dir in &mut dirs {
+                if let Some(error) = &dir.failure {
+                    gaps.add(format_args!("the logs in {} of broker {id}", dir.path), error);
+                }
                 dir.logs.retain(|log| self.topic.is_empty() || self.topic.contains(&log.topic));
                 dir.logs.lean_sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
             }
             brokers.push((id, dirs));
         }
+        gaps.finish(self.print(&brokers))
+    }
+
+    /// The brokers of `--broker`, if all are online.
+    fn named(&self, admin: &mut Admin) -> Outcome<Vec<i32>> {
+        let (online, offline) = admin.online_and_fenced_brokers()?;
+        let known = Vec::from_iter(online.iter().map(|broker| broker.node_id));
+        match self.broker.iter().find(|id| !known.contains(id)) {
+            None => Ok(self.broker.clone()),
+            Some(id) if offline.iter().any(|it| it.node_id == *id) => {
+                Err(Failure::line(format!("broker {id} is offline")))
+            }
+            Some(id) => Err(Failure::line(format!(
+                "broker {id} does not exist; the broker IDs are {}",
+                list(&known)
+            ))),
+        }
+    }
+
+    fn print(&self, brokers: &[OfBroker]) -> Outcome {
         let mut output = Output::new();
         if self.preamble {
             output.line("Querying brokers for log directories information")?;
-            let asked = list(&asked);
+            let asked = list(brokers.iter().map(|(id, _)| id));
             output.line(&format!("Received log directory information from brokers {asked}"))?;
         }
         if self.json {
-            output.line(&object(&brokers).to_string())?;
+            output.line(&object(brokers).to_string())?;
         } else if self.logs {
-            logs_table(&brokers).print_lines(&mut output)?;
+            logs_table(brokers).print_lines(&mut output)?;
         } else {
-            dirs_table(&brokers).print_lines(&mut output)?;
+            dirs_table(brokers).print_lines(&mut output)?;
         }
         output.flush()
     }

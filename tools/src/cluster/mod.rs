@@ -62,7 +62,7 @@ pub enum Cluster {
     /// Print the cluster ID
     #[command(visible_alias = "cluster-id")]
     Id(Query),
-    /// List the brokers
+    /// List the brokers that are online
     #[command(visible_alias = "list-endpoints")]
     Nodes(Query),
     /// Print the cluster's feature levels

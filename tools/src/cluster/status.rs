@@ -14,7 +14,7 @@ use super::{
     moves::{ids, number, progress},
     quorum::is_reachable,
 };
-use crate::{failure::Outcome, json::Json, output::Output, table::Table};
+use crate::{failure::Outcome, gaps::Gaps, json::Json, output::Output, table::Table};
 
 /// The reassignments that are printed one by one, unless as JSON.
 const MOVES_SHOWN: usize = 20;
@@ -54,8 +54,15 @@ pub fn run(query: &Query) -> Outcome {
     let quorum = impatient.describe_quorum_without_leader();
     let protocol = impatient.protocol_level().ok().flatten().filter(|it| it.level > 0);
     let sizes = layout.sizes(&mut impatient);
+    let mut gaps = Gaps::default();
+    // A broker that gets no metadata names its topics without their partitions.
+    for topic in
+        layout.topic_ids.keys().filter(|it| !layout.partitions.contains_key(&((*it).clone(), 0)))
+    {
+        gaps.add(format_args!("topic {topic}"), "this broker's metadata is stale; ask another one");
+    }
     let status = Status { layout, quorum, sizes: sizes.unwrap_or_default(), protocol };
-    if query.json { status.json().print() } else { status.print() }
+    gaps.finish(if query.json { status.json().print() } else { status.print() })
 }
 
 /// The `HOST:PORT` of a voter's controller listener.

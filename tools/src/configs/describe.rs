@@ -9,7 +9,9 @@ use super::{
     owner::Owner,
     quotas,
 };
-use crate::{bootstrap::Administration, failure::Outcome, json::Json, output::Output};
+use crate::{
+    bootstrap::Administration, failure::Outcome, gaps::Gaps, json::Json, online, output::Output,
+};
 
 /// Print dynamic settings, or all settings with --all
 #[derive(Debug, Args)]
@@ -30,22 +32,27 @@ impl Describe {
     pub(super) fn run(self) -> Outcome {
         let subject = self.entity.subject()?;
         let mut admin = self.administration.connect()?;
+        let mut gaps = Gaps::default();
         let owners = match subject {
             Subject::One(owner) => vec![owner],
             Subject::All(Kind::ClientMetrics) => {
                 admin.list_client_metrics()?.into_iter().map(Owner::Subscription).collect()
             }
             Subject::All(kind) => {
-                resources(&mut admin, kind)?.into_iter().map(Owner::Resource).collect()
+                resources(&mut admin, kind, &mut gaps)?.into_iter().map(Owner::Resource).collect()
             }
             Subject::Quotas(wanted) => {
                 quotas::describe(&mut admin, &wanted, self.json)?;
                 return if self.json { Ok(()) } else { credentials::describe(&mut admin, &wanted) };
             }
         };
+        gaps.finish(self.print(&mut admin, owners))
+    }
+
+    fn print(&self, admin: &mut Admin, owners: Vec<Owner>) -> Outcome {
         let (mut output, mut rows) = (Output::new(), Vec::new());
         for owner in owners {
-            let mut entries = owner.describe(&mut admin)?;
+            let mut entries = owner.describe(admin)?;
             entries.retain(|entry| self.all || owner.has_set(entry));
             if self.json {
                 rows.extend(entries.iter().map(|entry| object(&owner, entry)));
@@ -72,17 +79,21 @@ impl Describe {
 }
 
 /// All that there are of a kind.
-fn resources(admin: &mut Admin, kind: Kind) -> Outcome<Vec<Resource>> {
-    if kind == Kind::Groups {
-        let groups = admin.list_groups()?.into_iter();
-        return Ok(groups.map(|group| Resource::Group(group.group_id)).collect());
-    }
-    let cluster = admin.metadata(None)?;
-    let brokers = cluster.brokers.into_keys();
+fn resources(admin: &mut Admin, kind: Kind, gaps: &mut Gaps) -> Outcome<Vec<Resource>> {
     Ok(match kind {
-        Kind::Brokers => brokers.map(Resource::Broker).chain([Resource::AllBrokers]).collect(),
-        Kind::BrokerLoggers => brokers.map(Resource::BrokerLogger).collect(),
-        _ => cluster.topics.into_keys().map(Resource::Topic).collect(),
+        Kind::Groups => {
+            let groups = gaps.listed("groups", admin.list_available_groups()?).into_iter();
+            groups.map(|group| Resource::Group(group.group_id)).collect()
+        }
+        Kind::Brokers => {
+            let brokers = online::brokers(admin, gaps)?.into_iter();
+            brokers.map(|it| Resource::Broker(it.node_id)).chain([Resource::AllBrokers]).collect()
+        }
+        Kind::BrokerLoggers => {
+            let brokers = online::brokers(admin, gaps)?.into_iter();
+            brokers.map(|it| Resource::BrokerLogger(it.node_id)).collect()
+        }
+        _ => admin.metadata(None)?.topics.into_keys().map(Resource::Topic).collect(),
     })
 }
 

@@ -55,6 +55,8 @@ impl Included {
         let (mut names, mut found) = (Vec::new(), Vec::new());
         for topic in cluster.topics.values() {
             if !topic.internal && self.pattern.takes(&topic.name) {
+                // A broker with stale metadata names a topic without its partitions.
+                topic.failure().filter(|it| !it.is_unknown_topic()).map_or(Ok(()), Err)?;
                 names.push(topic.name.as_str());
                 found.extend(topic.partitions.iter().map(|it| (topic.name.as_str(), it.partition)));
             }

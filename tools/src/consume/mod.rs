@@ -38,6 +38,7 @@ use start::Start;
 use crate::{
     bootstrap::{Bootstrap, DEFAULT_SERVERS, report_retry},
     failure::{Failure, Outcome},
+    gaps::Gaps,
     output::Output,
     pattern::Pattern,
     quantity::{self, Limit},
@@ -47,6 +48,9 @@ use crate::{
 
 /// Longest wait for records before output is flushed and limits are looked at.
 const POLL_MS: u64 = 100;
+
+/// How long after `--timeout-ms` a consumer tries to confirm that no record is left.
+const CONFIRMATION_MAX: Duration = Duration::from_secs(10);
 
 /// Read records from a topic and print them
 #[derive(Debug, Args)]
@@ -76,7 +80,8 @@ pub struct Consume {
     /// Stop after this many records; -1 is no limit
     #[arg(long, allow_negative_numbers = true, value_parser = quantity::count_limit)]
     max_messages: Option<Limit>,
-    /// Stop if no record arrives for this many ms, or for a time such as 30s; -1 is no limit
+    /// Stop if no record arrives for this many ms, or for a time such as 30s, and fail if a
+    /// partition was not read to its end; -1 is no limit
     #[arg(long, allow_negative_numbers = true, value_parser = quantity::milliseconds_limit)]
     timeout_ms: Option<Limit>,
     /// Skip a record that a deserializer cannot read, instead of stopping
@@ -149,9 +154,8 @@ impl Consume {
         let copied = self.copy(&mut consumer, included, &format, &mut progress, stop.as_deref());
         self.report_count(progress.count());
         match copied? {
-            None if has_group => Ok(consumer.close()?),
-            None => Ok(()),
-            Some(error) => Err(give_up(consumer, error)),
+            Ok(gaps) => gaps.finish(consumer.close().map_err(Failure::from)),
+            Err(error) => Err(give_up(consumer, error)),
         }
     }
 
@@ -219,7 +223,7 @@ impl Consume {
 
     /// Prints records until there is enough, or a signal sets `stop`. In a group each poll may
     /// commit what the one before returned: that is out by then, and nothing else counts as read.
-    /// Returns why no more can be read, if that ended it: what came before is out then too.
+    /// Returns what was left unread, or why no more can be read: what came before is out then too.
     fn copy(
         &self,
         consumer: &mut Consumer,
@@ -227,7 +231,7 @@ impl Consume {
         format: &Format,
         progress: &mut Progress,
         stop: Option<&AtomicBool>,
-    ) -> Outcome<Option<ClientError>> {
+    ) -> Outcome<Result<Gaps, ClientError>> {
         let mut output = Output::new();
         let mut text = Vec::new();
         let began = std::time::Instant::now();
@@ -236,10 +240,14 @@ impl Consume {
         let is_stopped = || stop.is_some_and(|stop| stop.load(Ordering::Relaxed));
         while !progress.is_done() && !is_stopped() {
             text.clear();
-            let wait =
-                Duration::from_millis(self.timeout_ms.flatten().unwrap_or(POLL_MS).min(POLL_MS));
+            let wait = Duration::from_millis(
+                self.timeout_ms.flatten().unwrap_or(POLL_MS).clamp(1, POLL_MS),
+            );
             if let Some(included) = &mut included {
                 included.follow(consumer);
+                if included.is_empty() && progress.is_idle() {
+                    return Ok(Ok(Gaps::default()));
+                }
                 if included.is_empty() {
                     std::thread::sleep(wait);
                     continue;
@@ -255,7 +263,7 @@ impl Consume {
                 }
             });
             if let Err(error) = polled {
-                return Ok(Some(error));
+                return Ok(Err(error));
             }
             // The next poll may wait, and the reader of a pipe must not wait with it.
             output.bytes(&text).and_then(|()| output.flush())?;
@@ -264,11 +272,16 @@ impl Consume {
             if stop.is_some() {
                 progress.give_back(consumer);
             }
-            if unreadable.is_some() {
-                return Ok(unreadable);
+            if let Some(error) = unreadable {
+                return Ok(Err(error));
             }
         }
-        Ok(if is_stopped() { None } else { progress.report_unavailable(consumer) })
+        // A signal is the normal end only of a consumer that has no other.
+        Ok(Ok(if is_stopped() && !self.exit_at_end {
+            Gaps::default()
+        } else {
+            progress.gaps(consumer)
+        }))
     }
 
     fn print(
@@ -295,6 +308,13 @@ impl Consume {
     fn config(&self) -> Outcome<(ConsumerConfig, ClientSecurity)> {
         let mut config = ConsumerConfig::new(DEFAULT_SERVERS);
         config.allow_auto_create_topics = false;
+        // Kafka's default, which its script keeps, skips all records after an offset out of range.
+        match self.offset {
+            _ if self.bootstrap.startup().waits() => {}
+            None | Some(Start::Latest) => {}
+            Some(Start::At(_)) => config.auto_offset_reset = OffsetReset::None,
+            Some(_) => config.auto_offset_reset = OffsetReset::Earliest,
+        }
         let properties = ("--consumer-property", &self.consumer_property[..]);
         let security =
             self.bootstrap.configure(&mut config, self.command_config.as_deref(), properties)?;

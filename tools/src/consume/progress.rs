@@ -7,30 +7,32 @@ use std::{
 };
 
 use millrace_net::client::{
-    admin::OffsetSpec,
+    admin::{OffsetSpec, PartitionErrors},
     consumer::{Consumer, RecordView},
-    error::ClientError,
 };
 
-use crate::failure::Outcome;
+use super::CONFIRMATION_MAX;
+use crate::{failure::Outcome, gaps::Gaps};
 
 /// How often all partitions are checked while one is known to be before its end. That check finds
 /// newly assigned partitions, and repeats failed lookups.
 const FULL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Counts records and looks for the end.
+/// Counts records and looks for the end. Silence does not prove that a partition has no records, so
+/// the idle limit too ends with a look at the end offsets.
 pub struct Progress {
     left: Option<u64>,
     count: u64,
-    /// Where each partition is to stop, as its end was when it was first looked at; `None` where
-    /// ends are not looked at.
-    ends: Option<BTreeMap<Arc<str>, BTreeMap<i32, i64>>>,
+    exit_at_end: bool,
+    /// Where each partition is to stop, as its end was when it was first looked at. Without
+    /// `exit_at_end`, each record discards them.
+    ends: BTreeMap<Arc<str>, BTreeMap<i32, i64>>,
     is_at_end: bool,
     /// Partitions with their end offsets. Those that are found to have reached it are removed.
     unfinished: Vec<(Arc<str>, i32, i64)>,
     next_full_check: Instant,
-    /// Since when the end of some partition cannot be looked up, and why.
-    unknown_end: Option<(Instant, ClientError)>,
+    /// Since when the ends of some partitions cannot be looked up, and why.
+    unknown_ends: Option<(Instant, PartitionErrors)>,
     /// How long an end is looked for: `default.api.timeout.ms`.
     lookup_limit: Duration,
     /// The first record of each partition that came with the last poll and was not wanted.
@@ -53,11 +55,12 @@ impl Progress {
         Self {
             left,
             count: 0,
-            ends: exit_at_end.then(BTreeMap::new),
+            exit_at_end,
+            ends: BTreeMap::new(),
             is_at_end: false,
             unfinished: Vec::new(),
             next_full_check: Instant::now(),
-            unknown_end: None,
+            unknown_ends: None,
             lookup_limit,
             refused: BTreeMap::new(),
             last_record: Instant::now(),
@@ -78,8 +81,12 @@ impl Progress {
     /// Counts a record; whether it is to be printed.
     pub fn take(&mut self, record: &RecordView<'_>) -> bool {
         self.last_record = Instant::now();
-        let end =
-            self.ends.as_ref().and_then(|ends| ends.get(record.topic)?.get(&record.partition));
+        if !self.exit_at_end {
+            self.ends.clear();
+            self.unfinished.clear();
+            self.unknown_ends = None;
+        }
+        let end = self.ends.get(record.topic).and_then(|ends| ends.get(&record.partition));
         let is_beyond = end.is_some_and(|&end| record.offset >= end);
         if is_beyond || self.left == Some(0) {
             self.refuse(record);
@@ -101,10 +108,14 @@ impl Progress {
     }
 
     /// Looks whether all partitions that are read were read to their end, also where the last
-    /// offsets hold no record. Without any there is nothing that could be at its end. A partition
+    /// offsets hold no record. A member without partitions waits for the idle limit. A partition
     /// whose end cannot be looked up is given up after the lookup limit.
     pub fn check_end_offsets(&mut self, consumer: &mut Consumer) -> Outcome {
-        let Some(ends) = &mut self.ends else { return Ok(()) };
+        let is_idle = self.is_idle();
+        if !self.exit_at_end && !is_idle {
+            return Ok(());
+        }
+        let ends = &mut self.ends;
         let is_over = |(topic, partition, end): &mut (Arc<str>, i32, i64)| {
             !consumer.known_position(topic, *partition).is_ok_and(|at| at < *end)
         };
@@ -115,22 +126,23 @@ impl Progress {
         let read = consumer.assignment();
         let mut unknown = read.clone();
         unknown.retain(|(topic, at)| ends.get(topic).is_none_or(|ends| !ends.contains_key(at)));
-        let mut failure = None;
+        let mut failures = PartitionErrors::new();
         for ((topic, partition), found) in consumer.try_offsets(&unknown, OffsetSpec::Latest)? {
             match found {
                 Ok(end) => drop(ends.entry(topic).or_default().insert(partition, end.offset)),
-                Err(error) => failure = failure.or(Some(error)),
+                Err(error) => drop(failures.insert((topic, partition), error)),
             }
         }
-        let since = self.unknown_end.as_ref().map_or_else(Instant::now, |(since, _)| *since);
-        self.unknown_end = failure.map(|error| (since, error));
+        let since = self.unknown_ends.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+        self.unknown_ends = (!failures.is_empty()).then_some((since, failures));
         let positions = consumer.consumed();
         let is_at_end =
             |key: &(Arc<str>, i32)| match ends.get(&key.0).and_then(|ends| ends.get(&key.1)) {
                 Some(end) => positions.get(key).is_some_and(|at| at.offset >= *end),
                 None => since.elapsed() >= self.lookup_limit,
             };
-        self.is_at_end = !read.is_empty() && read.iter().all(is_at_end);
+        let is_assigned = !read.is_empty() || (is_idle && consumer.join_problem().is_none());
+        self.is_at_end = is_assigned && read.iter().all(is_at_end);
         let with_end = |(topic, partition): (Arc<str>, i32)| {
             let end = *ends.get(&topic)?.get(&partition)?;
             Some((topic, partition, end))
@@ -140,30 +152,50 @@ impl Progress {
         Ok(())
     }
 
-    /// Names the partitions that were unavailable at the end, unless enough records were printed.
-    /// Returns an error if one of them was to be read to its end.
-    pub fn report_unavailable(&self, consumer: &Consumer) -> Option<ClientError> {
-        let unavailable = consumer.unavailable().into_iter();
-        let names: Vec<_> = unavailable.map(|(topic, at)| format!("{topic}-{at}")).collect();
+    /// The partitions that were not read to their end, unless enough records were printed.
+    pub fn gaps(&self, consumer: &Consumer) -> Gaps {
+        let mut gaps = Gaps::default();
         if self.left == Some(0) {
-            return None;
+            return gaps;
         }
-        let message =
-            format!("records of these unavailable partitions may be missing: {}", names.join(", "));
-        if let Some((_, error)) = &self.unknown_end {
-            return Some(ClientError::invalid(format!("{error}; {message}")));
+        let read = consumer.assignment();
+        if let Some(error) = consumer.join_problem().filter(|_| read.is_empty()) {
+            gaps.add("the group's partitions", error);
         }
-        if !names.is_empty() && !self.is_at_end {
-            millrace_engine::notice!("millrace: {message}");
+        let positions = consumer.consumed();
+        for key in &read {
+            let end = self.ends.get(&key.0).and_then(|ends| ends.get(&key.1));
+            let error = self.unknown_ends.as_ref().and_then(|(_, errors)| errors.get(key));
+            match (positions.get(key).map(|it| it.offset), end, error) {
+                (Some(at), Some(end), _) if at >= *end => {}
+                (_, _, Some(error)) => gaps.add_partition(key, error),
+                (Some(at), Some(end), _) => {
+                    gaps.add_partition(
+                        key,
+                        format_args!("offsets {at} to {} were not read", end - 1),
+                    );
+                }
+                _ => gaps.add_partition(key, "its offsets could not be looked up"),
+            }
         }
-        None
+        gaps
+    }
+
+    /// Whether no record has arrived for the idle limit.
+    pub fn is_idle(&self) -> bool {
+        self.is_idle_beyond(Duration::ZERO)
+    }
+
+    fn is_idle_beyond(&self, more: Duration) -> bool {
+        self.idle_limit
+            .is_some_and(|limit| self.last_record.elapsed() >= limit.saturating_add(more))
     }
 
     /// Whether it is time to stop.
     pub fn is_done(&self) -> bool {
         self.left == Some(0)
             || self.is_at_end
-            || self.idle_limit.is_some_and(|limit| self.last_record.elapsed() >= limit)
+            || self.is_idle_beyond(self.lookup_limit.min(CONFIRMATION_MAX))
     }
 
     /// Goes back to what came and was not printed, so that it is not committed as read.

@@ -12,14 +12,16 @@ use std::{
 use clap::Args;
 use millrace_engine::notice;
 use millrace_net::client::{
-    admin::Admin,
+    admin::{Admin, OffsetSpec},
+    security::ClientSecurity,
     share::{Acknowledgement, ShareConfig, ShareConsumer},
 };
 
-use super::{Consume, POLL_MS, awaited, format::Format, stop_flag};
+use super::{CONFIRMATION_MAX, Consume, POLL_MS, awaited, format::Format, stop_flag};
 use crate::{
     bootstrap::{DEFAULT_SERVERS, report_retry},
     failure::{Failure, Outcome},
+    gaps::Gaps,
     output::Output,
     places::partitions,
 };
@@ -60,7 +62,10 @@ pub struct Sharing {
 /// Runs the command.
 pub fn run(command: &Consume, format: &Format) -> Outcome {
     let stop = stop_flag()?;
-    let Some((mut consumer, fetch_records)) = connect(command, &stop)? else { return Ok(()) };
+    let Some((mut consumer, config, security)) = connect(command, &stop)? else { return Ok(()) };
+    let fetch_records = config.max_poll_records;
+    let patience =
+        Duration::from_millis(config.client.default_api_timeout_ms).min(CONFIRMATION_MAX);
     if command.sharing.release {
         notice!(
             "millrace: each record uses one delivery attempt; Kafka and Millrace before 0.4.0 \
@@ -71,13 +76,20 @@ pub fn run(command: &Consume, format: &Format) -> Outcome {
     let idle_limit = command.timeout_ms.flatten().map_or(Duration::MAX, Duration::from_millis);
     let (mut left, mut last_record, mut outcome) = (wanted, Instant::now(), Ok(()));
     let (mut held, mut held_since) = (Held::new(), None);
+    let mut is_assigned = false;
+    let mut is_idle = false;
     while left > 0 && outcome.is_ok() && !stop.load(Ordering::Relaxed) {
         let before = left;
         consumer.set_max_poll_records(fetch_records.min(left.try_into().unwrap_or(i32::MAX)));
         outcome = command.sharing.print_next(&mut consumer, format, &mut left, &mut held);
-        if left < before {
+        // The idle time starts with the first assignment.
+        if left < before || (!is_assigned && !consumer.assignment().is_empty()) {
             last_record = Instant::now();
-        } else if last_record.elapsed() >= idle_limit {
+            is_assigned = true;
+        } else if last_record.elapsed()
+            >= idle_limit.saturating_add(patience * u32::from(!is_assigned))
+        {
+            is_idle = true;
             break;
         }
         if !held.is_empty() {
@@ -94,11 +106,27 @@ pub fn run(command: &Consume, format: &Format) -> Outcome {
     // Closing releases the held records.
     command.report_count(wanted - left);
     consumer.close()?;
-    outcome
+    let mut gaps = Gaps::default();
+    if is_idle && outcome.is_ok() {
+        let mut client = config.client;
+        client.default_api_timeout_ms = patience.as_millis().try_into().unwrap_or(u64::MAX);
+        let mut admin = Admin::connect_secured(client, &security)?;
+        let all = partitions(&mut admin, command.topic.as_slice())?;
+        for (key, end) in admin.wait_for_offsets_of(&all, OffsetSpec::Latest)? {
+            end.err().into_iter().for_each(|error| gaps.add_partition(&key, error));
+        }
+        if !is_assigned && gaps.is_empty() {
+            gaps.add("the group's partitions", "its coordinator has assigned none");
+        }
+    }
+    gaps.finish(outcome)
 }
 
-/// Returns the consumer and its `max.poll.records`, or `None` if an awaited topic did not appear.
-fn connect(command: &Consume, stop: &AtomicBool) -> Outcome<Option<(ShareConsumer, i32)>> {
+/// Returns the consumer and its settings, or `None` if an awaited topic did not appear.
+fn connect(
+    command: &Consume,
+    stop: &AtomicBool,
+) -> Outcome<Option<(ShareConsumer, ShareConfig, ClientSecurity)>> {
     if command.from_beginning {
         return Err(Failure::line(
             "a share group has one start for all members; instead of --from-beginning, set \
@@ -124,10 +152,10 @@ fn connect(command: &Consume, stop: &AtomicBool) -> Outcome<Option<(ShareConsume
         let mut admin = Admin::connect_secured(config.client.clone(), &security)?;
         partitions(&mut admin, command.topic.as_slice())?;
     }
-    let (topic, fetch_records) = (command.topic.as_deref(), config.max_poll_records);
-    let mut consumer = ShareConsumer::connect_secured(config, topic.as_slice(), &security)?;
+    let topic = command.topic.as_deref();
+    let mut consumer = ShareConsumer::connect_secured(config.clone(), topic.as_slice(), &security)?;
     consumer.on_long_retry(report_retry);
-    Ok(Some((consumer, fetch_records)))
+    Ok(Some((consumer, config, security)))
 }
 
 impl Sharing {

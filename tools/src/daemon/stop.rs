@@ -18,6 +18,7 @@ use super::process::Process;
 use crate::{
     Command, Millrace,
     failure::{Failure, Outcome},
+    gaps::Gaps,
     serve::Serve,
     shims,
 };
@@ -50,8 +51,12 @@ impl Stop {
         let signal = signal()?;
         let processes = Process::all()
             .map_err(|error| Failure::line(format!("cannot list processes: {error}")))?;
-        let brokers: Vec<Process> = processes.into_iter().filter(|it| self.selects(it)).collect();
+        let mut gaps = Gaps::default();
+        let brokers =
+            Vec::from_iter(processes.into_iter().filter(|it| self.selects(it, &mut gaps)));
         if brokers.is_empty() {
+            gaps.fail(Ok(()))
+                .map_err(|it| Failure::line(format!("No kafka server to stop: {it}")))?;
             // The first words are Kafka's, which scripts look for.
             return Err(Failure::line(
                 "No kafka server to stop: no matching broker was started with this binary by \
@@ -74,10 +79,10 @@ impl Stop {
             }
             thread::sleep(POLL);
         }
-        Ok(())
+        gaps.finish(Ok(()))
     }
 
-    fn selects(&self, process: &Process) -> bool {
+    fn selects(&self, process: &Process, gaps: &mut Gaps) -> bool {
         let Some(serve) = serve_command(process.arguments()) else { return false };
         let (name, wanted) = match (self.node_id, &self.process_role) {
             (Some(node_id), _) => (NODE_ID, node_id.to_string()),
@@ -87,10 +92,8 @@ impl Stop {
         match setting(process, &serve, name) {
             Ok(value) => value == Some(wanted),
             Err(reason) => {
-                let id = process.id();
-                millrace_engine::notice!(
-                    "millrace: skipping process {id}, whose {name} is unknown: {reason}"
-                );
+                let cause = format!("its {name} is unknown: {reason}");
+                gaps.add(format_args!("process {}", process.id()), cause);
                 false
             }
         }
@@ -113,10 +116,7 @@ fn setting(process: &Process, serve: &Serve, name: &str) -> Result<Option<String
     // The broker's paths are relative to its working directory.
     env::set_current_dir(process.working_dir()).map_err(|error| error.to_string())?;
     let environment = process.environment().map_err(|error| error.to_string())?;
-    let config = serve.settings().load_with(environment).map_err(|failure| match failure {
-        Failure::Line(message) | Failure::Coded(message, _) => message,
-        Failure::ReaderGone => String::new(),
-    })?;
+    let config = serve.settings().load_with(environment).map_err(|failure| failure.to_string())?;
     if name == NODE_ID
         && let Some(id) = node_id(&config)
     {

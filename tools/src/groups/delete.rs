@@ -8,11 +8,7 @@ use super::{
     scope::Scope,
     topology::{InternalTopics, delete_topics},
 };
-use crate::{
-    bootstrap::Administration,
-    failure::{Failure, Outcome},
-    output::Output,
-};
+use crate::{bootstrap::Administration, failure::Outcome, gaps::Gaps, output::print_lines};
 
 /// Delete empty groups and their committed offsets
 #[derive(Debug, Args)]
@@ -30,31 +26,30 @@ pub struct Delete {
 impl Delete {
     pub(super) fn run(self) -> Outcome {
         let mut admin = self.administration.connect()?;
-        let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+        let mut gaps = Gaps::default();
+        let mut deleted = Vec::new();
         for group in self.scope.ids(&mut admin, self.kind)? {
             match self.delete(&mut admin, &group) {
-                Ok(()) => deleted.push(format!("'{group}'")),
-                Err(error) => failed.push(error.to_string()),
+                Ok(topics) => {
+                    deleted.push(format!("'{group}'"));
+                    delete_topics(&mut admin, &topics, &mut gaps);
+                }
+                Err(error) => gaps.add(format_args!("group {group}"), error),
             }
         }
-        if !deleted.is_empty() {
-            let mut output = Output::new();
-            let (kind, names) = (self.kind.or_consumer().name(), deleted.join(", "));
-            output.escaped_line(&format!(
-                "Deletion of requested {kind} groups ({names}) was successful."
-            ))?;
-            output.flush()?;
-        }
-        if failed.is_empty() { Ok(()) } else { Err(Failure::line(failed.join("; "))) }
+        let (kind, names) = (self.kind.or_consumer().name(), deleted.join(", "));
+        let line = format!("Deletion of requested {kind} groups ({names}) was successful.");
+        gaps.fail(if deleted.is_empty() { Ok(()) } else { print_lines(&[line]) })
     }
 
-    fn delete(&self, admin: &mut Admin, group: &str) -> Outcome {
+    /// Returns the group's internal topics that are to be deleted.
+    fn delete(&self, admin: &mut Admin, group: &str) -> Outcome<Vec<String>> {
         // The broker deletes a group of any kind.
         if self.kind.named().is_some() {
             self.kind.find(admin, group)?;
         }
         let topics = self.internal_topics.of(admin, group)?;
         admin.delete_group(group)?;
-        delete_topics(admin, &topics)
+        Ok(topics)
     }
 }

@@ -85,10 +85,9 @@ fn status(error: Option<&ClientError>) -> String {
 }
 
 fn finish(mut output: Output, table: &Table, refused: usize, all: usize) -> Outcome {
-    table.print(&mut output)?;
-    output.flush()?;
+    let printed = table.print(&mut output).and_then(|()| output.flush());
     if refused == 0 {
-        return Ok(());
+        return printed;
     }
     Err(Failure::line(format!("{refused} of {all} offsets were not deleted")))
 }

@@ -17,6 +17,7 @@ use super::{
 use crate::{
     bootstrap::Administration,
     failure::Outcome,
+    gaps::Gaps,
     json::Json,
     output::Output,
     table::{NOTHING, Table, cell},
@@ -61,11 +62,21 @@ struct View {
 
 impl Describe {
     pub(super) fn run(self) -> Outcome {
+        let mut gaps = Gaps::default();
+        let printed = self.print(&mut gaps);
+        // Of Kafka's scripts for groups, only that for streams fails without a log end.
+        match self.kind.named() {
+            Some(GroupKind::Streams) => gaps.fail(printed),
+            _ => gaps.finish(printed),
+        }
+    }
+
+    fn print(&self, gaps: &mut Gaps) -> Outcome {
         let mut admin = self.administration.connect()?;
         let mut output = Output::new();
         let mut objects = Vec::new();
-        let ids = self.scope.ids(&mut admin, self.kind)?;
-        if ids.is_empty() && !self.json {
+        let ids = self.scope.available_ids(&mut admin, self.kind, gaps)?;
+        if ids.is_empty() && !self.json && gaps.is_empty() {
             millrace_engine::notice!(
                 "millrace: there are no {} groups that you may describe",
                 self.kind.or_consumer().name()
@@ -85,7 +96,7 @@ impl Describe {
             };
             let group = &details.group;
             if self.json {
-                objects.push(self.object(&mut admin, &details)?);
+                objects.push(self.object(&mut admin, &details, gaps)?);
                 continue;
             }
             say_state(group);
@@ -94,7 +105,7 @@ impl Describe {
                 GroupKind::Consumer if self.view.state => state_table(group),
                 _ if self.view.members => tables::members(&details, self.verbose),
                 _ if self.view.state => tables::state(&details, self.verbose),
-                _ => self.offsets_table(&mut admin, &details)?,
+                _ => self.offsets_table(&mut admin, &details, gaps)?,
             };
             if table.is_empty() {
                 self.say_why_empty(group);
@@ -105,8 +116,8 @@ impl Describe {
         if self.json {
             return Json::List(objects).print();
         }
-        output.flush()?;
-        missing.map_or(Ok(()), |error| Err(error.into()))
+        let printed = output.flush();
+        missing.map_or(printed, |error| Err(error.into()))
     }
 
     /// Standard output holds only tables with rows, as with Kafka's tool.
@@ -123,13 +134,18 @@ impl Describe {
         }
     }
 
-    fn ages(&self, rows: &[Row]) -> Outcome<Ages> {
-        if self.time_lag { ages(&self.administration, rows) } else { Ok(Ages::new()) }
+    fn ages(&self, rows: &[Row], gaps: &mut Gaps) -> Outcome<Ages> {
+        if self.time_lag { ages(&self.administration, rows, gaps) } else { Ok(Ages::new()) }
     }
 
-    fn offsets_table(&self, admin: &mut Admin, details: &GroupDetails) -> Outcome<Table> {
-        let (group, rows) = (&details.group, rows(admin, details)?);
-        let ages = self.ages(&rows)?;
+    fn offsets_table(
+        &self,
+        admin: &mut Admin,
+        details: &GroupDetails,
+        gaps: &mut Gaps,
+    ) -> Outcome<Table> {
+        let (group, rows) = (&details.group, rows(admin, details, gaps)?);
+        let ages = self.ages(&rows, gaps)?;
         say_problems(group, &rows);
         if details.kind != GroupKind::Consumer {
             return Ok(tables::offsets(
@@ -162,9 +178,9 @@ impl Describe {
         Ok(table)
     }
 
-    fn object(&self, admin: &mut Admin, details: &GroupDetails) -> Outcome<Json> {
-        let (group, rows) = (&details.group, rows(admin, details)?);
-        let ages = self.ages(&rows)?;
+    fn object(&self, admin: &mut Admin, details: &GroupDetails, gaps: &mut Gaps) -> Outcome<Json> {
+        let (group, rows) = (&details.group, rows(admin, details, gaps)?);
+        let ages = self.ages(&rows, gaps)?;
         let offset = |row: &Row| {
             let member = row.member.and_then(|at| group.members.get(at));
             let mut fields = vec![

@@ -5,7 +5,8 @@ use millrace_net::client::admin::{GroupKind, GroupListing};
 
 use super::kind::KindChoice;
 use crate::{
-    bootstrap::Administration, failure::Outcome, json::Json, output::Output, table::Table,
+    bootstrap::Administration, failure::Outcome, gaps::Gaps, json::Json, output::Output,
+    table::Table,
 };
 
 /// List consumer, share or streams groups
@@ -40,7 +41,12 @@ impl List {
     }
 
     pub(super) fn run(self) -> Outcome {
-        let groups = self.administration.connect()?.list_groups()?;
+        let mut gaps = Gaps::default();
+        let groups = gaps.listed("groups", self.administration.connect()?.list_available_groups()?);
+        gaps.finish(self.print(groups))
+    }
+
+    fn print(&self, groups: Vec<GroupListing>) -> Outcome {
         let is_omitted = |it: &GroupListing| it.kind() != GroupKind::Consumer && !self.includes(it);
         if self.choice.named().is_none()
             && groups.iter().any(is_omitted)

@@ -7,7 +7,8 @@ use millrace_net::client::group::Leaving;
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
-    output::Output,
+    gaps::Gaps,
+    output::print_lines,
 };
 
 /// Remove members from a group, so that their partitions are reassigned
@@ -58,17 +59,15 @@ impl RemoveMembers {
             return Err(Failure::line(format!("group {} has no members", self.group)));
         }
         let results = admin.remove_members(&self.group, &leaving, &self.reason)?;
-        let (mut output, mut failed) = (Output::new(), Vec::new());
+        let mut gaps = Gaps::default();
+        let mut lines = Vec::new();
         for (member, result) in leaving.iter().zip(results) {
             let (Leaving::Dynamic(name) | Leaving::Static(name)) = member;
             match result {
-                Ok(()) => {
-                    output.escaped_line(&format!("Removed {name} from group {}.", self.group))?
-                }
-                Err(error) => failed.push(error.during(&format!("member {name}")).to_string()),
+                Ok(()) => lines.push(format!("Removed {name} from group {}.", self.group)),
+                Err(error) => gaps.add(format_args!("member {name}"), error),
             }
         }
-        output.flush()?;
-        if failed.is_empty() { Ok(()) } else { Err(Failure::line(failed.join("; "))) }
+        gaps.fail(print_lines(&lines))
     }
 }

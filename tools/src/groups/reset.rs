@@ -1,6 +1,7 @@
 //! `millrace groups reset-offsets`. Nothing is changed without `--execute`.
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -22,11 +23,15 @@ use super::{
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
+    gaps::Gaps,
     json::Json,
     output::Output,
     places::partitions,
     table::Table,
 };
+
+/// The committed offsets of each group whose new ones depend on them.
+type Bases = BTreeMap<String, Offsets>;
 
 /// Reset the committed offsets of an inactive group
 #[derive(Debug, Args)]
@@ -110,22 +115,79 @@ impl ResetOffsets {
     pub(super) fn run(self) -> Outcome {
         let mut admin = self.administration.connect()?;
         let groups = self.scope.ids(&mut admin, self.kind)?;
-        let plan = match &self.target.from_file {
-            Some(path) => self.plan_of_file(&mut admin, &groups, path)?,
-            None => self.plan_of_flags(&mut admin, groups)?,
+        let mut unplanned = Gaps::default();
+        let mut bases = Bases::new();
+        let mut plan = match &self.target.from_file {
+            Some(path) => self.plan_of_file(&mut admin, path)?,
+            None => self.plan_of_flags(&mut admin, &groups, &mut bases)?,
         };
+        let is_unplanned = |group: &&String| plan.get(*group).is_none_or(TargetOffsets::is_empty);
+        for group in groups.iter().filter(is_unplanned).filter(|it| self.scope.names(it)) {
+            let cause = match self.target.from_file {
+                Some(_) => "the file has no offsets for it",
+                None => "it has no committed offsets",
+            };
+            unplanned.add(format_args!("group {group}"), cause);
+        }
         let internal = plan.keys().map(|group| self.internal_topics.of(&mut admin, group));
         let internal = internal.collect::<Outcome<Vec<_>>>()?.concat();
+        let mut failed = Gaps::default();
         if self.execute {
-            plan.iter()
-                .try_for_each(|(group, places)| commit(&mut admin, group, self.kind, places))?;
-            delete_topics(&mut admin, &internal)?;
+            for (group, places) in plan.iter_mut().filter(|it| !it.1.is_empty()) {
+                self.commit(&mut admin, (group, bases.get(group)), places, &mut failed);
+            }
+            if failed.is_empty() {
+                delete_topics(&mut admin, &internal, &mut failed);
+            } else if plan.values().all(TargetOffsets::is_empty) {
+                return failed.fail(Ok(()));
+            }
         } else if !self.dry_run {
             millrace_engine::notice!(
                 "millrace: this is a dry run; add --execute to commit these offsets"
             );
         }
-        if self.export { self.print_csv(&plan) } else { self.print(plan) }
+        let printed = if self.export { self.print_csv(&plan) } else { self.print(plan) };
+        unplanned.finish(failed.fail(printed))
+    }
+
+    /// Commits `places`, and leaves only those in it that were committed. `base` has the offsets
+    /// from which they were computed.
+    fn commit(
+        &self,
+        admin: &mut Admin,
+        (group, base): (&str, Option<&Offsets>),
+        places: &mut TargetOffsets,
+        failed: &mut Gaps,
+    ) {
+        let offsets: Offsets = places
+            .iter()
+            .map(|(place, offset)| (place.clone(), Committed::at(*offset)))
+            .collect_map();
+        let refused = inactive_kind(admin, group, self.kind).and_then(|kind| {
+            if let Some(base) = base
+                && committed(admin, group, kind)? != *base
+            {
+                return Err(Failure::line(
+                    "its offsets have changed meanwhile; run the command again",
+                ));
+            }
+            Ok(match kind {
+                GroupKind::Share => admin.alter_share_offsets(group, &offsets)?,
+                _ => admin.alter_group_offsets(group, &offsets)?,
+            })
+        });
+        match refused {
+            Ok(refused) => {
+                for (place, error) in refused {
+                    failed.add(format_args!("group {group}: {}-{}", place.0, place.1), error);
+                    places.remove(&place);
+                }
+            }
+            Err(failure) => {
+                failed.add(format_args!("group {group}"), failure);
+                places.clear();
+            }
+        }
     }
 
     fn print_csv(&self, plan: &Plan) -> Outcome {
@@ -164,27 +226,34 @@ impl ResetOffsets {
     }
 
     /// Where groups go on, or would.
-    fn plan_of_flags(&self, admin: &mut Admin, groups: Vec<String>) -> Outcome<Plan> {
+    fn plan_of_flags(
+        &self,
+        admin: &mut Admin,
+        groups: &[String],
+        bases: &mut Bases,
+    ) -> Outcome<Plan> {
         let mut plan = Plan::new();
         for group in groups {
-            let kind = inactive_kind(admin, &group, self.kind)?;
-            let progress = admin.group_progress(&group, kind)?;
-            let committed = progress.offsets();
+            let kind = inactive_kind(admin, group, self.kind)?;
+            let committed = committed(admin, group, kind)?;
             let wanted = if self.topics.all_topics {
                 committed.keys().cloned().collect()
             } else if self.topics.all_input_topics {
-                input_partitions(admin, &group)?
+                input_partitions(admin, group)?
             } else {
                 partitions(admin, &self.topics.topic)?
             };
-            plan.insert(group, self.target.places(admin, &wanted, committed)?);
+            plan.insert(group.clone(), self.target.places(admin, &wanted, &committed)?);
+            if self.target.to_current || self.target.shift_by.is_some() {
+                bases.insert(group.clone(), committed);
+            }
         }
         Ok(plan)
     }
 
     /// The same for the rows of a file. Unless `--group` selects some, all groups of the file
     /// count, including those that the cluster does not know yet.
-    fn plan_of_file(&self, admin: &mut Admin, groups: &[String], path: &Path) -> Outcome<Plan> {
+    fn plan_of_file(&self, admin: &mut Admin, path: &Path) -> Outcome<Plan> {
         let rows = plan::read(path, self.scope.only())?;
         let chosen = partitions(admin, &self.topics.topic)?;
         let (mut plan, mut skipped) = (Plan::new(), Vec::new());
@@ -209,11 +278,6 @@ impl ResetOffsets {
                 row.line
             );
         }
-        for group in groups.iter().filter(|group| !plan.contains_key(*group)) {
-            millrace_engine::notice!(
-                "millrace: --from-file: the file has no offsets for group {group}; skipping it"
-            );
-        }
         for (group, places) in &mut plan {
             inactive_kind(admin, group, self.kind)?;
             let wanted = places.keys().cloned().collect();
@@ -227,19 +291,9 @@ impl ResetOffsets {
     }
 }
 
-fn commit(admin: &mut Admin, group: &str, choice: KindChoice, places: &TargetOffsets) -> Outcome {
-    let offsets: Offsets =
-        places.iter().map(|(place, offset)| (place.clone(), Committed::at(*offset))).collect_map();
-    let refused = match inactive_kind(admin, group, choice)? {
-        GroupKind::Share => admin.alter_share_offsets(group, &offsets)?,
-        _ => admin.alter_group_offsets(group, &offsets)?,
-    };
-    match refused.into_iter().next() {
-        None => Ok(()),
-        Some(((topic, partition), error)) => {
-            Err(error.during(&format!("group {group}: {topic}-{partition}")).into())
-        }
-    }
+/// The offsets of `group`. Fails if that of any partition cannot be read.
+fn committed(admin: &mut Admin, group: &str, kind: GroupKind) -> Outcome<Offsets> {
+    Ok(admin.survey_group(group, kind, false)?.offsets)
 }
 
 /// The kind of `group`. Fails if it has active members, which would ignore the reset. An unknown
@@ -321,12 +375,15 @@ fn within((topic, partition): &(Arc<str>, i32), target: i64, first: i64, last: i
 }
 
 fn listed(admin: &mut Admin, wanted: &Partitions, spec: OffsetSpec) -> Outcome<TargetOffsets> {
-    let found = admin.list_offsets_of(wanted, spec)?;
     let mut offsets = TargetOffsets::new();
-    for ((topic, partition), result) in found {
-        let found = result.map_err(|error| error.during(&format!("{topic}-{partition}")))?;
-        offsets.insert((topic, partition), found.offset);
+    let mut gaps = Gaps::default();
+    for (place, result) in admin.wait_for_offsets_of(wanted, spec)? {
+        match result {
+            Ok(found) => offsets.extend([(place, found.offset)]),
+            Err(error) => gaps.add_partition(&place, error),
+        }
     }
+    gaps.fail(Ok(()))?;
     match wanted.iter().find(|place| !offsets.contains_key(*place)) {
         None => Ok(offsets),
         Some((topic, partition)) => {

@@ -1,6 +1,6 @@
 //! What a group has read of each partition, against what there is.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use millrace_engine::types::lean::LeanSort;
 use millrace_net::client::{
@@ -8,7 +8,7 @@ use millrace_net::client::{
     group::Partitions,
 };
 
-use crate::failure::Outcome;
+use crate::{failure::Outcome, gaps::Gaps};
 
 type PartitionKey = (Arc<str>, i32);
 
@@ -35,7 +35,7 @@ pub struct Row {
 
 /// The partitions that members read, those who have most first, and then those that the group has
 /// offsets of and nobody reads.
-pub fn rows(admin: &mut Admin, details: &GroupDetails) -> Outcome<Vec<Row>> {
+pub fn rows(admin: &mut Admin, details: &GroupDetails, gaps: &mut Gaps) -> Outcome<Vec<Row>> {
     let group = &details.group;
     let progress = admin.group_progress(&group.group_id, details.kind)?;
     let committed = progress.offsets();
@@ -54,6 +54,11 @@ pub fn rows(admin: &mut Admin, details: &GroupDetails) -> Outcome<Vec<Row>> {
         places = all.iter().map(|place| (place.clone(), None)).collect();
     }
     let ends = admin.list_offsets_of(&all, OffsetSpec::Latest)?;
+    let unknown_ends = ends.iter().filter_map(|(key, end)| Some((key, end.as_ref().err()?)));
+    let errors: BTreeMap<_, _> = unknown_ends.chain(progress.errors()).collect();
+    for ((topic, index), error) in errors.into_iter().filter(|(_, it)| !it.is_unknown_topic()) {
+        gaps.add(format_args!("the lag of group {} in {topic}-{index}", group.group_id), error);
+    }
     let row = |(place, member): (PartitionKey, Option<usize>)| {
         let of_group = committed.get(&place);
         let end = ends.get(&place).and_then(|it| it.as_ref().ok()).map(|it| it.offset);

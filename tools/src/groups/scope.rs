@@ -4,7 +4,10 @@ use clap::Args;
 use millrace_net::client::admin::Admin;
 
 use super::kind::KindChoice;
-use crate::failure::Outcome;
+use crate::{
+    failure::{Failure, Outcome},
+    gaps::Gaps,
+};
 
 /// Which groups; one of the two has to be given.
 #[derive(Clone, Debug, Args)]
@@ -29,15 +32,34 @@ impl Scope {
 
     /// Whether `--group` names this group, or is not given.
     pub fn includes(&self, id: &str) -> bool {
-        self.group.is_empty() || self.group.iter().any(|it| it == id)
+        self.group.is_empty() || self.names(id)
     }
 
-    /// Their ids.
+    /// Whether `--group` names this group.
+    pub fn names(&self, id: &str) -> bool {
+        self.group.iter().any(|it| it == id)
+    }
+
+    /// Their IDs, for a change. It fails if some groups cannot be listed.
     pub fn ids(&self, admin: &mut Admin, kind: KindChoice) -> Outcome<Vec<String>> {
+        let mut gaps = Gaps::default();
+        let ids = self.available_ids(admin, kind, &mut gaps)?;
+        gaps.fail(Ok(()))
+            .map_err(|it| Failure::line(format!("cannot list {it}; nothing was changed")))?;
+        Ok(ids)
+    }
+
+    /// Their IDs, as far as they can be listed.
+    pub fn available_ids(
+        &self,
+        admin: &mut Admin,
+        kind: KindChoice,
+        gaps: &mut Gaps,
+    ) -> Outcome<Vec<String>> {
         if !self.all_groups {
             return Ok(self.group.clone());
         }
-        let groups = admin.list_groups()?.into_iter().filter(|it| kind.lists(it));
-        Ok(groups.map(|group| group.group_id).collect())
+        let groups = gaps.listed("groups", admin.list_available_groups()?).into_iter();
+        Ok(groups.filter(|it| kind.lists(it)).map(|group| group.group_id).collect())
     }
 }

@@ -8,6 +8,7 @@ use millrace_net::client::{
 
 use crate::{
     failure::{Failure, Outcome},
+    gaps::Gaps,
     places::partitions,
 };
 
@@ -61,14 +62,14 @@ impl InternalTopics {
 }
 
 /// Deletes `topics`, and names each on standard error.
-pub fn delete_topics(admin: &mut Admin, topics: &[String]) -> Outcome {
+pub fn delete_topics(admin: &mut Admin, topics: &[String], gaps: &mut Gaps) {
     let names = Vec::from_iter(topics.iter().map(String::as_str));
-    for (name, result) in names.iter().zip(admin.delete_topics(&names)?) {
+    let results = admin.delete_topics(&names).unwrap_or_else(|error| vec![Err(error); names.len()]);
+    for (name, result) in names.iter().zip(results) {
         match result {
             Ok(()) => millrace_engine::notice!("millrace: deleted the internal topic {name}"),
             Err(error) if error.is_unknown_topic() => {}
-            Err(error) => return Err(error.during(&format!("topic {name}")).into()),
+            Err(error) => gaps.add(format_args!("topic {name}"), error),
         }
     }
-    Ok(())
 }

@@ -96,8 +96,9 @@ impl Contents {
                 continue;
             }
             let path = format!("/subjects/{}/versions", escape(subject));
-            let live = source.find(&path)?.unwrap_or_default();
+            // In the other order, a version that is registered in between would count as deleted.
             let all = source.find(&format!("{path}?deleted=true"))?.unwrap_or_default();
+            let live = source.find(&path)?.unwrap_or_default();
             for number in items(&all).iter().filter_map(Value::as_i64) {
                 let mut version = source.get(&format!("{path}/{number}?deleted=true"))?;
                 unsupported.extend(unsupported_in(subject, &version));

@@ -208,7 +208,14 @@ impl Delete {
                      subject, or write the version as a number with a leading 0"
                 )));
             }
-            self.subject.path()
+            // A retry with `latest` would delete a second version.
+            match version.as_str() {
+                "latest" => {
+                    let latest = format!("{}?deleted={}", self.subject.path(), self.permanent);
+                    version_path(subject, &registry.get(&latest)?["version"])
+                }
+                _ => self.subject.path(),
+            }
         } else {
             format!("/subjects/{}", escape(subject))
         };

@@ -38,8 +38,15 @@ pub struct Rebuild {
 impl Rebuild {
     pub fn run(self) -> Outcome {
         let (opened, topic) = (self.bucket.open()?, self.topic.as_str());
-        let mut backups: Vec<_> =
-            opened.wait(tier::backups(&opened.bucket))?.into_iter().flatten().collect();
+        let listed = opened.wait(tier::backups(&opened.bucket))?;
+        if let Some(Err(error)) = listed.iter().find(|it| it.is_err() && self.from.is_none()) {
+            let ids = Vec::from_iter(listed.iter().flatten().map(tier::Backup::id));
+            return Err(Failure::line(format!(
+                "{error}; that backup may have {topic:?} too, so choose one with --from: {}",
+                ids.join(", ")
+            )));
+        }
+        let mut backups: Vec<_> = listed.into_iter().flatten().collect();
         backups.retain(|it| it.topic_names().any(|name| name == topic));
         backups.retain(|it| self.from.as_ref().is_none_or(|id| it.id() == *id));
         if backups.len() > 1 {
@@ -57,22 +64,27 @@ impl Rebuild {
         (options.skip_to, options.is_dry_run, options.now_ms) =
             (self.skip_to, self.dry_run, now_ms());
         let (mut output, first) = (Output::new(), self.partition.unwrap_or(0));
+        // A reader that has gone must not stop the repair.
+        let mut printed = Ok(());
         for index in first..=self.partition.unwrap_or(i32::MAX) {
             let rebuilt =
                 opened.wait(tier::rebuild(&opened.bucket, backup, (topic, index), &options))?;
             let Some(it) = rebuilt else {
-                return if index == first { Err(absent()) } else { output.flush() };
+                if index == first {
+                    return Err(absent());
+                }
+                break;
             };
             let state = match (it.is_needed, self.dry_run) {
                 (false, _) => "is up to date",
                 (true, true) => "would be rebuilt",
                 (true, false) => "was rebuilt",
             };
-            output.escaped_line(&format!(
+            printed = printed.and(output.escaped_line(&format!(
                 "{topic}-{index} {state}. Start: {}. End: {}. Lost offsets: {}.",
                 it.start, it.end, it.lost_offsets
-            ))?;
+            )));
         }
-        output.flush()
+        printed.and_then(|()| output.flush())
     }
 }

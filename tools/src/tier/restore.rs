@@ -98,7 +98,7 @@ impl Restore {
         let mut topics = opened.wait(tier::survey(&opened.bucket, &backup))?;
         topics.retain(|topic| request.includes(&topic.name));
         if !self.json {
-            print_plan(&backup, &topics)?;
+            print_plan(&backup, &topics).map_err(Failure::before_change)?;
         }
         check_faults(&topics, request.falls_back)?;
         if let Some(admin) = &mut admin {

@@ -41,9 +41,9 @@ impl Verify {
         let backups: Vec<_> = listed.iter().flatten().cloned().collect();
         let mut found = opened.wait(tier::verify(&opened.bucket, &backups, self.checksums))?;
         found.faults.extend(listed.iter().filter_map(|it| Some(it.as_ref().err()?.to_string())));
-        if self.json { json(&found).print() } else { print(&found) }?;
+        let printed = if self.json { json(&found).print() } else { print(&found) };
         match found.faults.len() {
-            0 => Ok(()),
+            0 => printed,
             count => Err(Failure::line(format!(
                 "{} has {}; see \"Faults\" in docs/tiered-storage.md",
                 opened.url,

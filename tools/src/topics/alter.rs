@@ -1,7 +1,10 @@
 //! `millrace topics alter`.
 
 use clap::Args;
-use millrace_net::client::admin::{Admin, AlterOp, Resource};
+use millrace_net::client::{
+    admin::{Admin, AlterOp, Resource},
+    error::ClientError,
+};
 
 use crate::{
     bootstrap::Administration,
@@ -41,18 +44,27 @@ impl Alter {
         }
         let mut admin = self.administration.connect()?;
         self.refuse_unknown(&mut admin)?;
-        let mut result = Ok(());
-        if let Some(count) = self.partitions {
-            result = admin.create_partitions(&self.topic, count);
-        }
-        if result.is_ok() && !changes.is_empty() {
-            result = admin.alter_configs(&Resource::Topic(self.topic.clone()), &changes);
-        }
-        match result {
+        match self.apply(&mut admin, changes) {
             Err(error) if self.if_exists && error.is_unknown_topic() => Ok(()),
             Err(error) => Err(error.during(&format!("topic {}", self.topic)).into()),
             Ok(()) => Ok(()),
         }
+    }
+
+    fn apply(&self, admin: &mut Admin, changes: Vec<AlterOp>) -> Result<(), ClientError> {
+        let topic = Resource::Topic(self.topic.clone());
+        let Some(count) = self.partitions else { return admin.alter_configs(&topic, &changes) };
+        if changes.is_empty() {
+            return admin.create_partitions(&self.topic, count);
+        }
+        // Partitions cannot be removed again, so a wrong setting must be found first.
+        let changes = [(self.topic.clone(), changes)];
+        if let Some((_, error)) = admin.validate_topic_configs(&changes)?.pop() {
+            return Err(error);
+        }
+        admin.create_partitions(&self.topic, count)?;
+        let altered = admin.alter_configs(&topic, &changes[0].1);
+        altered.map_err(|error| error.during("the partitions were added, but not the settings"))
     }
 
     /// Brokers take the deletion of any name, as a setting may be older than they are; a name that

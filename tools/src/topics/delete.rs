@@ -4,7 +4,8 @@ use clap::Args;
 
 use crate::{
     bootstrap::Administration,
-    failure::{Failure, Outcome},
+    failure::Outcome,
+    gaps::Gaps,
     pattern::{Pattern, resolve},
 };
 
@@ -26,14 +27,14 @@ impl Delete {
         let mut admin = self.administration.connect()?;
         let names = resolve(&mut admin, &self.topic, self.if_exists)?;
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let mut failed = None;
+        let mut gaps = Gaps::default();
         for (name, result) in names.iter().zip(admin.delete_topics(&names)?) {
             match result {
                 Err(error) if self.if_exists && error.is_unknown_topic() => {}
-                Err(error) => failed = Some(error.during(&format!("topic {name}"))),
+                Err(error) => gaps.add(format_args!("topic {name}"), error),
                 Ok(()) => {}
             }
         }
-        failed.map_or(Ok(()), |error| Err(Failure::from(error)))
+        gaps.fail(Ok(()))
     }
 }

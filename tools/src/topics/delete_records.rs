@@ -8,6 +8,7 @@ use millrace_engine::types::lean::LeanCollect;
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
+    gaps::Gaps,
     json::Json,
     output::Output,
     places::{Offsets, partitions, read_file},
@@ -49,29 +50,36 @@ impl DeleteRecords {
                 partitions.into_iter().map(|place| (place, self.before_offset)).collect_map()
             }
         };
-        let (mut output, mut rows, mut failed) = (Output::new(), Vec::new(), Vec::new());
-        for ((topic, partition), result) in
+        let mut gaps = Gaps::default();
+        let mut starts = Vec::new();
+        for (key, result) in
             admin.delete_records_of(&with_offsets(places)?.into_iter().collect_map())
         {
             match result {
-                Ok(start) if self.json => rows.push(Json::Object(vec![
+                Ok(start) => starts.push((key, start)),
+                Err(error) => gaps.add_partition(&key, error),
+            }
+        }
+        gaps.fail(self.print(starts))
+    }
+
+    fn print(&self, starts: Vec<(PartitionKey, i64)>) -> Outcome {
+        if self.json {
+            let rows = starts.into_iter().map(|((topic, partition), start)| {
+                Json::Object(vec![
                     ("topic", (&*topic).into()),
                     ("partition", partition.into()),
                     ("log_start_offset", start.into()),
-                ])),
-                Ok(start) => {
-                    // As Kafka's tool prints it.
-                    let line = format!("partition: {topic}-{partition}\tlow_watermark: {start}");
-                    output.line(&line)?;
-                }
-                Err(error) => failed.push(format!("{topic}-{partition}: {error}")),
-            }
+                ])
+            });
+            return rows.collect::<Json>().print();
         }
-        if self.json {
-            output.line(&Json::List(rows).to_string())?;
+        let mut output = Output::new();
+        for ((topic, partition), start) in starts {
+            // As Kafka's tool prints it.
+            output.line(&format!("partition: {topic}-{partition}\tlow_watermark: {start}"))?;
         }
-        output.flush()?;
-        if failed.is_empty() { Ok(()) } else { Err(Failure::line(failed.join("; "))) }
+        output.flush()
     }
 }
 

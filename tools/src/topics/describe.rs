@@ -95,7 +95,7 @@ impl Describe {
         let mut objects = Vec::new();
         for topic in cluster.topics.values() {
             if let Some(error) = topic.failure() {
-                if self.if_exists {
+                if self.if_exists && error.is_unknown_topic() {
                     continue;
                 }
                 return Err(Failure::from(error));

@@ -11,7 +11,8 @@ use millrace_net::client::{
 
 use crate::{
     bootstrap::Administration,
-    failure::{Failure, Outcome},
+    failure::Outcome,
+    gaps::Gaps,
     json::Json,
     output::Output,
     places::{partitions, read_file},
@@ -67,11 +68,7 @@ impl ElectLeaders {
             Type::Unclean => (Election::Unclean, "UNCLEAN"),
         };
         let elected = admin.elect_leaders(election, partitions.as_ref())?;
-        if self.json {
-            print_json(&elected)?
-        } else {
-            print_lines(&elected, name)?
-        }
+        let printed = if self.json { print_json(&elected) } else { print_lines(&elected, name) };
         if matches!(election, Election::Unclean) && elected.values().any(Result::is_ok) {
             millrace_engine::notice!(
                 "millrace: warning: an unclean election loses the records that the new leader \
@@ -79,15 +76,15 @@ impl ElectLeaders {
                  beyond the new log ends"
             );
         }
-        let mut failed = Vec::new();
-        for ((topic, partition), result) in &elected {
+        let mut gaps = Gaps::default();
+        for (key, result) in &elected {
             if let Err(error) = result
                 && !error.is_election_not_needed()
             {
-                failed.push(error.during(&format!("{topic}-{partition}")).to_string());
+                gaps.add_partition(key, error);
             }
         }
-        if failed.is_empty() { Ok(()) } else { Err(Failure::line(failed.join("; "))) }
+        gaps.fail(printed)
     }
 
     /// `None` for all that need it.

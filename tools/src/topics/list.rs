@@ -4,7 +4,8 @@ use clap::Args;
 
 use super::describe::of_topic;
 use crate::{
-    bootstrap::Administration, failure::Outcome, json::Json, output::Output, pattern::Pattern,
+    bootstrap::Administration, failure::Outcome, gaps::Gaps, json::Json, output::Output,
+    pattern::Pattern,
 };
 
 /// List topics
@@ -33,7 +34,11 @@ impl List {
             .values()
             .filter(|topic| is_wanted(&topic.name) && !(self.exclude_internal && topic.internal));
         if self.json {
-            return topics.map(|topic| Json::Object(of_topic(topic))).collect::<Json>().print();
+            let mut gaps = Gaps::default();
+            topics.clone().for_each(|topic| gaps.check_topic(topic));
+            let known = topics.filter(|topic| topic.failure().is_none());
+            return gaps
+                .finish(known.map(|it| Json::Object(of_topic(it))).collect::<Json>().print());
         }
         let mut output = Output::new();
         topics.try_for_each(|topic| output.escaped_line(&topic.name))?;

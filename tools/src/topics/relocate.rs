@@ -4,9 +4,7 @@
 use clap::Args;
 
 use crate::{
-    bootstrap::Administration,
-    failure::{Failure, Outcome},
-    output::Output,
+    bootstrap::Administration, failure::Outcome, gaps::Gaps, output::print_lines,
     places::partitions,
 };
 
@@ -27,16 +25,14 @@ pub struct Move {
 impl Move {
     pub(super) fn run(self) -> Outcome {
         let mut admin = self.administration.connect()?;
-        let (mut output, mut failed) = (Output::new(), Vec::new());
+        let mut gaps = Gaps::default();
+        let mut lines = Vec::new();
         for (topic, partition) in partitions(&mut admin, &self.topic)? {
             match admin.move_log(&topic, partition, &self.to) {
-                Ok(()) => {
-                    output.escaped_line(&format!("{topic}-{partition} goes to {}", self.to))?
-                }
-                Err(error) => failed.push(format!("{topic}-{partition}: {error}")),
+                Ok(()) => lines.push(format!("{topic}-{partition} goes to {}", self.to)),
+                Err(error) => gaps.add_partition(&(topic, partition), error),
             }
         }
-        output.flush()?;
-        if failed.is_empty() { Ok(()) } else { Err(Failure::line(failed.join("; "))) }
+        gaps.fail(print_lines(&lines))
     }
 }

@@ -56,6 +56,14 @@ impl Abort {
                 escape_controls(&found.transactional_id)
             )));
         }
+        // The transaction may have ended before its coordinator was asked. The marker would then
+        // abort the producer's next one.
+        if self.open_transaction(&mut admin)?.1 != start_offset {
+            return Err(Failure::line(format!(
+                "the transaction at offset {start_offset} of {topic}-{partition} has ended \
+                 meanwhile; nothing was aborted"
+            )));
+        }
         let own_epoch = i16::try_from(open.producer_epoch).ok();
         let epoch = self.producer_epoch.or(own_epoch).ok_or_else(|| {
             Failure::line("the broker reports an invalid producer epoch; pass --producer-epoch")

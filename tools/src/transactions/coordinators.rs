@@ -5,7 +5,7 @@ use millrace_engine::text::escape_controls;
 use millrace_net::client::admin::{TransactionFilter, TransactionListing};
 
 use super::rows::{self, Column};
-use crate::{bootstrap::Administration, failure::Outcome, groups::now_ms, json::Json};
+use crate::{bootstrap::Administration, failure::Outcome, gaps::Gaps, groups::now_ms, json::Json};
 
 const LISTED: [Column; 4] = [
     ("TransactionalId", "transactional_id"),
@@ -51,12 +51,14 @@ impl List {
         filter.states = self.state;
         filter.min_duration_ms = self.duration_filter;
         filter.id_pattern = self.transactional_id_pattern;
-        let listed = self.administration.connect()?.list_transactions(&filter)?;
+        let listing = self.administration.connect()?.list_available_transactions(&filter)?;
+        let mut gaps = Gaps::default();
+        let listed = gaps.listed("transactional IDs", listing);
         let row = |it: &TransactionListing| -> [Json; 4] {
             let (id, state) = (it.transactional_id.as_str(), it.state.as_str());
             [id.into(), it.coordinator.into(), it.producer_id.into(), state.into()]
         };
-        rows::print(LISTED, listed.iter().map(row).collect(), self.json)
+        gaps.finish(rows::print(LISTED, listed.iter().map(row).collect(), self.json))
     }
 }
 

@@ -120,7 +120,10 @@ pub fn coordinated(
 ) -> Outcome<Option<TransactionDescription>> {
     let mut filter = TransactionFilter::default();
     filter.producer_ids = vec![producer_id];
-    for listing in admin.list_transactions(&filter)? {
+    let listed = admin.list_transactions(&filter).map_err(|error| {
+        error.during(&format!("cannot tell whether the transaction in {topic}-{partition} hangs"))
+    })?;
+    for listing in listed {
         match admin.describe_transaction(&listing.transactional_id) {
             Ok(found) if found.partitions.contains(&(topic.into(), partition)) => {
                 return Ok(Some(found));

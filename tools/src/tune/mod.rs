@@ -181,7 +181,11 @@ impl Shared {
     }
 
     fn show_plan(&self, findings: &[Finding], plan: &[Change]) -> Outcome {
-        if self.json { Ok(()) } else { report::plan(findings, plan).map_err(unfinished) }
+        if self.json {
+            Ok(())
+        } else {
+            report::plan(findings, plan).map_err(Failure::before_change)
+        }
     }
 
     fn finish_dry_run(&self, plan: Vec<Change>) -> Outcome {
@@ -207,12 +211,4 @@ impl Shared {
 fn tally(effects: &[(Change, Effect)]) -> String {
     let done = effects.iter().filter(|(_, effect)| *effect == Effect::Done).count();
     format!("{done} of {} settings", effects.len())
-}
-
-/// Other commands succeed if their reader goes away, but this one still had its work to do.
-fn unfinished(failure: Failure) -> Failure {
-    match failure {
-        Failure::ReaderGone => Failure::line("standard output was closed; nothing was changed"),
-        other => other,
-    }
 }
