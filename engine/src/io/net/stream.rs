@@ -369,6 +369,10 @@ impl Sink for Socket {
         if !more {
             receive.mode = Mode::Idle;
         }
+        if self.ring.is_closed() && !std::mem::replace(&mut receive.closed, true) {
+            // The stream has outlived its task, and may never be dropped. The other side is told.
+            sys::shutdown(self.fd.as_fd(), libc::SHUT_RDWR).ok();
+        }
         if receive.closed {
             return;
         }

@@ -36,11 +36,9 @@ pub(in crate::io) struct Driver {
     prefault: Prefault,
     turns: TurnTimer,
     retry: Option<Op>,
-    /// The read of the eventfd; in flight whenever the driver blocks in io_uring, unless it is
-    /// stopping.
+    /// The read of the eventfd; in flight whenever the driver blocks in io_uring, unless the ring
+    /// is closed.
     eventfd: Option<Op>,
-    stopping: bool,
-    cancelled: bool,
 }
 
 impl Driver {
@@ -51,16 +49,7 @@ impl Driver {
         let spin = Spin { limit_ns, credits: 0 };
         let prefault = Prefault::new(local.pool.clone());
         let turns = TurnTimer::new(local.long_turns.clone(), sys::thread_cpu_ns());
-        Self {
-            local,
-            spin,
-            prefault,
-            turns,
-            retry: None,
-            eventfd: None,
-            stopping: false,
-            cancelled: false,
-        }
+        Self { local, spin, prefault, turns, retry: None, eventfd: None }
     }
 
     /// One round of submitting and completing; whether anything happened. `idle` says that no task
@@ -93,11 +82,15 @@ impl Driver {
         over
     }
 
-    /// After the last task: returns when the kernel holds nothing any more.
+    /// After the last task: returns when the kernel holds nothing any more. Only a disk can delay
+    /// that, because every other operation can be cancelled.
     pub(in crate::io) fn drain(&mut self) {
+        self.retry = None;
+        self.eventfd = None;
+        self.local.ring.close();
         loop {
             let busy = self.work(false);
-            if self.is_over() {
+            if self.local.ring.is_drained() {
                 return;
             }
             if !busy {
@@ -106,26 +99,10 @@ impl Driver {
         }
     }
 
-    /// While stopping: cancels what is left, once; true when the kernel holds nothing any more.
-    fn is_over(&mut self) -> bool {
-        self.stopping = true;
-        self.retry = None;
-        self.eventfd = None;
-        self.local.ring.starved.borrow_mut().clear();
-        if self.local.ring.in_flight() == 0 {
-            return true;
-        }
-        if !self.cancelled {
-            self.cancelled = true;
-            self.local.ring.cancel_all();
-        }
-        false
-    }
-
     /// With nothing to do: blocks until a completion comes or another thread notifies the port.
     /// If the pool needs new memory, it prepares a little of that instead.
     pub(in crate::io) fn sleep(&mut self) {
-        if !self.stopping && self.prefault.is_due() {
+        if !self.local.ring.is_closed() && self.prefault.is_due() {
             // The disk and the clients get their work first. That may complete something at once.
             if !self.work(false) {
                 self.prefault.step();
@@ -150,7 +127,7 @@ impl Driver {
         // What completed meanwhile lets the call return at once: the kernel waits until there is a
         // completion to be taken, not for a new one.
         let Local { ring, port, .. } = &*self.local;
-        let slept = if self.stopping { ring.enter_and_wait() } else { ring.sleep(port) };
+        let slept = if ring.is_closed() { ring.enter_and_wait() } else { ring.sleep(port) };
         slept.expect("a ring in use can be entered");
         self.local.port.stay_awake();
         self.spin.slept(sys::monotonic_ns() - since);
@@ -158,7 +135,7 @@ impl Driver {
 
     /// Lets the ring read the eventfd, if it does not do so already. epoll always watches it.
     fn arm_eventfd(&mut self) {
-        if self.stopping || !self.local.ring.is_io_uring() {
+        if self.local.ring.is_closed() || !self.local.ring.is_io_uring() {
             return;
         }
         if let Some(eventfd) = &mut self.eventfd {

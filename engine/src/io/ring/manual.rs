@@ -18,9 +18,8 @@ impl Ring {
 
     /// Ends all operations, whose owners are gone, and waits until the kernel holds nothing.
     pub(in crate::io) fn cancel_and_drain(&self) {
-        self.starved.borrow_mut().clear();
-        self.cancel_all();
-        while self.in_flight() > 0 {
+        self.close();
+        while !self.is_drained() {
             self.enter_and_wait().expect("a ring in use can be entered");
             self.reap();
         }

@@ -49,6 +49,8 @@ pub(in crate::io) struct Ring {
     starved: RefCell<VecDeque<Rc<dyn Sink>>>,
     /// The operations on files that the kernel has not finished.
     disk_requests: Cell<usize>,
+    /// See [`Ring::close`].
+    is_closed: Cell<bool>,
 }
 
 impl Ring {
@@ -63,8 +65,8 @@ impl Ring {
     }
 
     fn on(backend: Backend) -> Rc<Self> {
-        let (slots, starved, disk_requests) = Default::default();
-        Rc::new(Self { backend, slots, driver: Cell::new(None), starved, disk_requests })
+        let (slots, starved, disk_requests, is_closed) = Default::default();
+        Rc::new(Self { backend, slots, driver: Cell::new(None), starved, disk_requests, is_closed })
     }
 
     pub(in crate::io) fn is_io_uring(&self) -> bool {
@@ -119,20 +121,24 @@ impl Ring {
         }
     }
 
-    /// Asks for every operation to end soon.
-    fn cancel_all(&self) {
-        match &self.backend {
-            Backend::Uring(uring) => uring.cancel_all(),
-            Backend::Epoll(_) => {
-                let keys = self.slots.borrow().keys_in_use();
-                keys.into_iter().for_each(|key| self.cancel(key));
-            }
-        }
+    /// Cancels every operation, after the last task has ended. Sockets can outlive their tasks in a
+    /// reference cycle, as a replication link and its shard do. They do not receive again.
+    fn close(&self) {
+        self.is_closed.set(true);
+        self.starved.borrow_mut().clear();
+        // One at a time, because only such a cancellation is repeated if the kernel refuses it.
+        let keys: Vec<_> = self.slots.borrow().unfinished().collect();
+        keys.into_iter().for_each(|key| self.cancel(key));
     }
 
-    /// Operations the kernel has not finished.
-    fn in_flight(&self) -> usize {
-        self.slots.borrow().in_use()
+    /// Whether no operation may start any more, because nothing would cancel it.
+    pub(in crate::io) fn is_closed(&self) -> bool {
+        self.is_closed.get()
+    }
+
+    /// Whether the kernel has finished every operation.
+    fn is_drained(&self) -> bool {
+        self.slots.borrow().unfinished().next().is_none()
     }
 
     /// Calls the kernel without blocking, if that is due. `may_wait` says that

@@ -177,15 +177,11 @@ pub(super) struct Slots {
 }
 
 impl Slots {
-    /// Operations that the kernel still owes a last completion, or whose result waits.
-    pub(super) fn in_use(&self) -> usize {
-        self.slots.len() - self.free.len()
-    }
-
-    /// The keys of those operations.
-    pub(super) fn keys_in_use(&self) -> Vec<Key> {
-        let used = (0..).zip(&self.slots).filter(|(_, slot)| !matches!(slot.state, State::Free));
-        used.map(|(index, slot)| Key { index, generation: slot.generation }).collect()
+    /// The operations for which the kernel still owes a last completion.
+    pub(super) fn unfinished(&self) -> impl Iterator<Item = Key> {
+        let slots = (0..).zip(&self.slots);
+        let owed = slots.filter(|(_, slot)| !matches!(slot.state, State::Free | State::Done(_)));
+        owed.map(|(index, slot)| Key { index, generation: slot.generation })
     }
 
     /// A slot for `request` in the given state, and its key.

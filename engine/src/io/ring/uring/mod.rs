@@ -16,7 +16,7 @@ use std::{
 use io_uring::{
     EnterFlags, IoUring, Probe, cqueue, opcode,
     squeue::Entry,
-    types::{CancelBuilder, Fd, FsyncFlags, SubmitArgs, Timespec},
+    types::{Fd, FsyncFlags, SubmitArgs, Timespec},
 };
 
 use self::{
@@ -31,9 +31,6 @@ use crate::{
     },
     limits::{RING_COMPLETIONS, RING_ENTRIES, RING_WORKERS_MIN},
 };
-
-/// User data of submissions whose completion means nothing.
-const IGNORED: u64 = u64::MAX;
 
 /// Set in the user data of a cancellation, beside the key of what is to be cancelled.
 const CANCELLATION: u64 = 1 << 63;
@@ -95,12 +92,6 @@ impl Uring {
         let user_data = key.user_data();
         let entry = opcode::AsyncCancel::new(user_data).build();
         self.push(entry.user_data(user_data | CANCELLATION));
-    }
-
-    /// Asks the kernel to end every operation soon.
-    pub(super) fn cancel_all(&self) {
-        let entry = opcode::AsyncCancel2::new(CancelBuilder::any()).build().user_data(IGNORED);
-        self.push(entry);
     }
 
     /// Hands queued submissions to the kernel and lets it run its deferred work here.
@@ -253,7 +244,7 @@ impl Uring {
             if user_data & CANCELLATION == 0 {
                 let piece = self.received(result, flags);
                 complete(Completion { key, result, piece, more: cqueue::more(flags) });
-            } else if user_data != IGNORED && result < 0 && slots.borrow().is_many(key) {
+            } else if result < 0 && slots.borrow().is_many(key) {
                 // A multishot operation that is just running cannot be cancelled: try again.
                 self.cancel(key);
             }
