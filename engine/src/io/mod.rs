@@ -26,6 +26,7 @@ pub mod mesh;
 pub(crate) mod meter;
 pub mod net;
 pub mod oneshot;
+mod overlapping_syncs;
 mod port;
 mod priority;
 pub mod probe;

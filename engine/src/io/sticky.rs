@@ -17,6 +17,7 @@ use super::{
     buf::{IoRange, Slice},
     health::DiskHealth,
     meter::{Change, Metering},
+    overlapping_syncs::OverlappingSyncs,
     scheduler::{Grant, IoClass, Request, Scheduler},
 };
 use crate::planted::{AnyBug, is_planted};
@@ -40,6 +41,8 @@ pub struct StickyFile<F> {
     scheduler: Rc<Scheduler>,
     /// Without a class, reads and writes start at once.
     class: Option<IoClass>,
+    /// `None` with direct I/O, where each write gets its own error.
+    syncs: Option<Rc<OverlappingSyncs>>,
 }
 
 impl<D: Disk> StickyDisk<D> {
@@ -138,7 +141,9 @@ impl<D: Disk> Disk for StickyDisk<D> {
         };
         let (health, metering) = (self.health.clone(), self.metering.clone());
         let scheduler = self.scheduler.clone();
-        Ok(StickyFile { file, path: path.into(), health, metering, scheduler, class: None })
+        let is_buffered = !self.is_direct() || mode == OpenMode::WriteCached;
+        let syncs = is_buffered.then(Rc::default);
+        Ok(StickyFile { file, path: path.into(), health, metering, scheduler, class: None, syncs })
     }
 
     fn list(&self, dir: &Path) -> impl Future<Output = io::Result<Vec<String>>> {
@@ -221,6 +226,20 @@ impl<F: DiskFile> StickyFile<F> {
         timed(&self.health, &self.metering, &self.path, kind, request)
     }
 
+    /// As [`StickyFile::timed`], for a request that makes bytes durable. Its success counts only
+    /// if no overlapping one on this descriptor has taken the error.
+    async fn synced<R: Future<Output = io::Result<()>>>(
+        &self,
+        kind: Change,
+        request: impl FnOnce() -> R,
+    ) -> io::Result<()> {
+        let running = self.syncs.as_deref().map(OverlappingSyncs::begin);
+        self.timed(kind, request()).await?;
+        let Some(running) = running else { return Ok(()) };
+        running.wait_for_others().await;
+        self.health.admit()
+    }
+
     /// Writes to a journal. These bytes are not counted as written, because their segments get
     /// them too. A write that `is_synced` is metered as a flush.
     pub(crate) async fn write_journal(
@@ -235,7 +254,7 @@ impl<F: DiskFile> StickyFile<F> {
         }
         metering.writes().device_bytes.add(ranges.iter().map(|range| range.len() as u64).sum());
         let _in_flight = metering.begin_flush();
-        self.timed(Change::SyncedWrite, file.write_durably(ranges, offset)).await
+        self.synced(Change::SyncedWrite, || file.write_durably(ranges, offset)).await
     }
 }
 
@@ -252,7 +271,7 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
     async fn write_durably(&self, ranges: &[IoRange], offset: u64) -> io::Result<()> {
         self.metering.count_written(ranges.iter().map(IoRange::len).sum());
         let _in_flight = self.metering.begin_flush();
-        self.timed(Change::SyncedWrite, self.file.write_durably(ranges, offset)).await
+        self.synced(Change::SyncedWrite, || self.file.write_durably(ranges, offset)).await
     }
 
     async fn allocate(&self, offset: u64, length: u64) -> io::Result<bool> {
@@ -272,7 +291,7 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
     }
 
     async fn sync(&self) -> io::Result<()> {
-        self.timed(Change::Sync, self.file.sync()).await
+        self.synced(Change::Sync, || self.file.sync()).await
     }
 
     async fn set_length(&self, length: u64) -> io::Result<()> {
