@@ -29,6 +29,9 @@ pub(crate) const PRODUCER_STATE_BYTES: usize = 200;
 /// The most refused batches in one generation of a shard's table, about 40 MB.
 pub(crate) const REFUSED_BATCHES_PER_SHARD_MAX: usize = 500_000;
 
+/// After a startup, no recovered producer is evicted for this long.
+pub(crate) const PRODUCER_RETURN_MS: i64 = 5 * 60_000;
+
 /// The buckets of a producer map that expiry visits in one turn.
 pub(crate) const PRODUCER_BUCKETS_PER_TURN: usize = 32;
 

@@ -156,12 +156,17 @@ impl ProducerSnapshot {
         }
     }
 
-    /// Forgets the aborted transactions before `end`, and the idle producers that are not `known`.
-    /// It keeps no more producers than every release can read.
-    pub(crate) fn trim(&mut self, end: Offset, is_known: impl Fn(ProducerId) -> bool) {
+    /// Forgets the aborted transactions before `end`.
+    pub(crate) fn trim(&mut self, end: Offset) {
         self.0.transactions_mut().forget_aborted_before(end);
-        self.0.forget_idle_unless(is_known);
-        self.0.keep_newest(crate::limits::PRODUCERS_PER_LOG);
+    }
+
+    /// Keeps the producers that the `log` knows, but no more than every release can read. A replica
+    /// that starts from this snapshot refuses the retries of those that either has evicted.
+    pub(crate) fn limit_to(&mut self, log: &Self, now_ms: i64) {
+        self.0.forget_idle_unless(|id| log.contains(id));
+        self.0.add_evicted(log.0.evicted());
+        self.0.evict_beyond(crate::limits::PRODUCERS_PER_LOG, now_ms);
     }
 
     /// Ascending by producer ID.

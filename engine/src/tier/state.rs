@@ -7,7 +7,7 @@ use crate::{
     batch::Marker,
     fields::Fields,
     log::{AbortedIndex, Format, OpenTransaction, ProducerSnapshot},
-    types::{Offset, ProducerId},
+    types::Offset,
 };
 
 const FORMAT: Format = Format { magic: *b"MRTS", version: 1 };
@@ -24,16 +24,14 @@ impl EndState {
         &self.producers
     }
 
-    /// The state at `end`, where the log has `producers`. `aborted` is the log's index, and
-    /// producers that it has forgotten are not `known`.
+    /// The state at `end`, where the log has `producers`. `aborted` is the log's index.
     pub(crate) fn advanced(
         &self,
         mut producers: ProducerSnapshot,
         end: Offset,
         aborted: &AbortedIndex,
-        is_known: impl Fn(ProducerId) -> bool,
     ) -> Self {
-        producers.trim(end, is_known);
+        producers.trim(end);
         let aborting: BTreeSet<_> = aborted.overlapping(end..end).map(|it| it.producer).collect();
         let outcome = |open: OpenTransaction| {
             let is_aborted = aborting.contains(&open.producer.id);

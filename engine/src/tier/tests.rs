@@ -66,7 +66,7 @@ fn upload(sequence: u32, base: i64) -> Upload {
     let all = vec![aborted(90, 0, 1), aborted(base + 1, base + 1, 50), aborted(91, 40, 60)];
     let (all, mut index) = (AbortedIndex::of(all), Index::default());
     index.extend(blocks, range.base..range.end, &all);
-    let state = EndState::default().advanced(producers, range.end, &all, |_| true);
+    let state = EndState::default().advanced(producers, range.end, &all);
     Upload { range, part, index, state }
 }
 

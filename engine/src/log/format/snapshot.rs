@@ -13,7 +13,7 @@ use crate::{
         STORED_SEQUENCES_MAX,
     },
     log::producers::{
-        Producer, ProducerBatch, Producers,
+        Evicted, Producer, ProducerBatch, Producers,
         aborted::{Aborted, AbortedIndex},
     },
     types::{Offset, ProducerId},
@@ -24,13 +24,16 @@ const FORMAT: Format = Format { magic: *b"MRPS", version: 1 };
 /// Version 2 appends the aborted-transaction index. It is written only if that is not empty.
 const WITH_ABORTED: Format = Format { version: 2, ..FORMAT };
 
+const MINUTE_MS: i64 = 60_000;
+
 /// The bytes of a snapshot of `producers` at `end`.
 pub(crate) fn encode(producers: &Producers, end: Offset) -> Vec<u8> {
     let mut content = Vec::with_capacity(12 + producers.snapshot_entries() * 32);
     content.extend_from_slice(&end.0.to_be_bytes());
-    let count = u32::try_from(producers.len()).expect("far fewer than 2^32 producers");
+    let count = u32::try_from(producers.listed()).expect("far fewer than 2^32 producers");
     content.extend_from_slice(&count.to_be_bytes());
-    for (id, producer) in producers.iter() {
+    let evicted = producers.evicted().map(entry_of_evicted);
+    for (id, producer) in producers.iter().chain(evicted.iter().map(|(id, it)| (*id, it))) {
         // Older builds take any negative offset for no transaction, so they can read this too.
         let without_transaction = -1 - i64::from(producer.earlier_sequences);
         let start = producer.transaction_start.map_or(without_transaction, |offset| offset.0);
@@ -68,12 +71,34 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Producers, Offset)> {
     let mut producers = Producers::default();
     for _ in 0..count {
         let id = ProducerId(fields.i64()?);
-        producers.restore(id, producer(&mut fields, end)?);
+        let producer = producer(&mut fields, end)?;
+        match id.0 {
+            0.. => producers.restore(id, producer),
+            _ => producers.add_evicted(Some(evicted_of_entry(id, &producer))),
+        }
     }
     if with_aborted.is_some() {
         producers.transactions_mut().restore_aborted(aborted(&mut fields, end)?);
     }
     fields.rest().is_empty().then_some((producers, end))
+}
+
+/// The evicted producers as one entry with a negative ID, which older releases take for a producer
+/// that never writes.
+fn entry_of_evicted(evicted: Evicted) -> (ProducerId, Producer) {
+    let mut entry = Producer::new(0);
+    entry.last_timestamp_ms = evicted.largest_timestamp_ms;
+    let minutes = evicted.at_ms.saturating_add(MINUTE_MS - 1) / MINUTE_MS;
+    entry.coordinator_epoch = minutes.try_into().unwrap_or(i32::MAX);
+    (ProducerId(!evicted.largest_id.0), entry)
+}
+
+fn evicted_of_entry(id: ProducerId, entry: &Producer) -> Evicted {
+    Evicted {
+        largest_id: ProducerId(!id.0),
+        largest_timestamp_ms: entry.last_timestamp_ms,
+        at_ms: i64::from(entry.coordinator_epoch) * MINUTE_MS,
+    }
 }
 
 /// Decodes a file that holds a snapshot. A large one goes to the compute pool.

@@ -51,7 +51,7 @@ impl<V> Bucket<V> {
     }
 
     /// Moves the entries that `goes` selects into a new bucket.
-    fn split_off(&mut self, goes: impl Fn(ProducerId, &V) -> bool) -> Self {
+    fn split_off(&mut self, mut goes: impl FnMut(ProducerId, &V) -> bool) -> Self {
         let (all, mut gone) = (std::mem::replace(self, Self::new()), Self::new());
         for (id, value) in all.ids.into_iter().zip(all.values) {
             let bucket = if goes(id, &value) { &mut gone } else { &mut *self };
@@ -152,10 +152,15 @@ impl<V: Clone> CowMap<V> {
     }
 
     /// Removes the entries of these `buckets` for which `keeps` is false.
-    pub(crate) fn retain(&mut self, buckets: Range<usize>, keeps: impl Fn(&V) -> bool) {
+    pub(crate) fn retain(
+        &mut self,
+        buckets: Range<usize>,
+        mut keeps: impl FnMut(ProducerId, &V) -> bool,
+    ) {
         for bucket in self.buckets.iter_mut().take(buckets.end).skip(buckets.start) {
-            if !bucket.values.iter().all(&keeps) {
-                self.len -= Arc::make_mut(bucket).split_off(|_, value| !keeps(value)).ids.len();
+            if !bucket.ids.iter().zip(&bucket.values).all(|(id, value)| keeps(*id, value)) {
+                self.len -=
+                    Arc::make_mut(bucket).split_off(|id, value| !keeps(id, value)).ids.len();
             }
         }
         self.shrink();
@@ -227,7 +232,7 @@ mod tests {
         assert_eq!((map.get(ProducerId(20_000)), map.len()), (Some(&2), 10_001));
         map.remove(ProducerId(20_000));
         map.remove(ProducerId(20_000));
-        map.retain(0..usize::MAX, |value| value % 2 == 0);
+        map.retain(0..usize::MAX, |_, value| value % 2 == 0);
         assert_eq!((map.len(), map.get(ProducerId(7))), (5_000, None));
         let mut left: Vec<_> = map.iter().map(|(id, value)| (id.0, *value)).collect();
         left.sort_unstable();
@@ -255,7 +260,7 @@ mod tests {
             if by_one {
                 (1_000..100_000).for_each(|n| map.remove(ProducerId(n)));
             } else {
-                map.retain(0..usize::MAX, |value| *value < 1_000);
+                map.retain(0..usize::MAX, |_, value| *value < 1_000);
             }
             assert_eq!((map.len(), map.get(ProducerId(999))), (1_000, Some(&999)));
             assert!(capacity(&map) <= full / 30, "{} of {full}", capacity(&map));
@@ -277,7 +282,7 @@ mod tests {
             longest <= Some(4 * COW_MAP_BUCKET_ENTRIES),
             "ids in a row are spread: {longest:?}"
         );
-        map.retain(0..usize::MAX, |value| *value != 5);
+        map.retain(0..usize::MAX, |_, value| *value != 5);
         assert_eq!((copy.len(), map.len()), (100_000, 99_999));
     }
 }

@@ -6,24 +6,27 @@
 //!
 //! Invariant: the state follows from batch headers and markers, so recovery can rebuild it. An
 //! unknown producer may start at any sequence, because its state may have expired. A retry from
-//! such a producer is appended again, so only a long silence makes a leader forget one.
+//! such a producer is appended again, so only a long silence makes a log forget one. A producer
+//! that is evicted sooner is [`Evicted`], and its retries are refused.
 //!
 //! Because a producer may start anywhere, a low sequence number does not prove that a batch is
 //! stored. The state therefore counts the sequence numbers that the log has seen without a gap.
 
 pub(crate) mod aborted;
 pub(crate) mod cow_map;
+mod evicted;
 mod producer;
 pub(crate) mod transactions;
 
-use std::{cell::Cell, ops::Range};
+use std::ops::Range;
 
 use crate::{
     batch::{EndMarker, Header},
-    limits::PRODUCERS_PER_LOG_MAX,
+    limits::{PRODUCER_RETURN_MS, PRODUCERS_PER_LOG_MAX},
     types::{Offset, ProducerId},
 };
 use cow_map::CowMap;
+pub(crate) use evicted::Evicted;
 pub use producer::ActiveProducer;
 pub(crate) use producer::{Producer, ProducerBatch};
 use producer::{next_sequence, sequences_between};
@@ -57,7 +60,7 @@ pub(crate) enum SequenceCheck {
 pub(crate) struct Silence {
     pub(crate) now_ms: i64,
     pub(crate) expiration_ms: i64,
-    /// Whether a replayed or copied producer counts as silent since its last timestamp.
+    /// Whether a replayed or copied producer is evicted if its timestamps are that old.
     pub(crate) counts_timestamps: bool,
 }
 
@@ -65,6 +68,7 @@ pub(crate) struct Silence {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Producers {
     known: CowMap<Producer>,
+    evicted: Option<Evicted>,
     transactions: Transactions,
     /// The time, by the broker's clock, as far as it was told.
     now_ms: i64,
@@ -105,6 +109,39 @@ impl Producers {
     pub(crate) fn is_from_new_client(&self, header: &Header) -> bool {
         let is_own = header.is_control() || (header.is_transactional() && header.base_sequence < 0);
         header.is_idempotent() && !is_own && self.known.get(header.producer_id).is_none()
+    }
+
+    /// Whether the batch may be a retry that only an evicted producer's state would show.
+    pub(crate) fn may_be_evicted_retry(
+        &self,
+        header: &Header,
+        now_ms: i64,
+        expiration_ms: i64,
+    ) -> bool {
+        let evicted = self.evicted.filter(|it| !it.has_expired(now_ms, expiration_ms));
+        if !header.is_idempotent() || !evicted.is_some_and(|it| it.may_have_sent(header)) {
+            return false;
+        }
+        let Some(producer) = self.known.get(header.producer_id) else { return true };
+        // A follower may have evicted it between two batches. After OUT_OF_ORDER_SEQUENCE_NUMBER,
+        // a client would send the earlier one again with a new epoch.
+        let age = |it: &ProducerBatch| sequences_between(header.base_sequence, it.first_sequence);
+        producer.epoch == header.producer_epoch
+            && producer.batches().first().is_some_and(|it| (1..1 << 30).contains(&age(it)))
+            && self.stored_before(header).is_none()
+    }
+
+    pub(crate) fn evicted(&self) -> Option<Evicted> {
+        self.evicted
+    }
+
+    pub(crate) fn add_evicted(&mut self, evicted: Option<Evicted>) {
+        self.evicted = evicted.map(|it| it.and(self.evicted)).or(self.evicted);
+    }
+
+    /// The producers, and one for all that were evicted. A snapshot has so many entries for them.
+    pub(crate) fn listed(&self) -> usize {
+        self.len() + usize::from(self.evicted.is_some())
     }
 
     fn check_known(producer: &Producer, header: &Header) -> SequenceCheck {
@@ -195,7 +232,8 @@ impl Producers {
     /// The producer of a batch, which is added if it is new.
     fn touch(&mut self, header: &Header) -> (&mut Producer, &mut Transactions) {
         let id = header.producer_id;
-        if self.known.len() >= PRODUCERS_PER_LOG_MAX && self.known.get(id).is_none() {
+        if self.listed() >= PRODUCERS_PER_LOG_MAX && self.known.get(id).is_none() {
+            // More stay than a leader admits, so the others have expired there.
             self.keep_newest(PRODUCERS_PER_LOG_MAX / 8 * 7);
         }
         let producer = self.known.entry(id, || Producer::new(header.producer_epoch));
@@ -223,24 +261,46 @@ impl Producers {
     pub(crate) fn expire(&mut self, buckets: Range<usize>, silence: Silence) -> i64 {
         let Silence { now_ms, expiration_ms, counts_timestamps } = silence;
         let looked_ms = *self.looked_ms.get_or_insert(now_ms);
-        let earliest_ms = Cell::new(i64::MAX);
-        self.known.retain(buckets, |producer| {
-            let mut since_ms = if producer.heard_ms > 0 { producer.heard_ms } else { looked_ms };
-            if counts_timestamps && !producer.is_live && producer.last_timestamp_ms > 0 {
-                since_ms = since_ms.min(producer.last_timestamp_ms);
+        let is_old = |since_ms: i64| now_ms.saturating_sub(since_ms) >= expiration_ms;
+        // After a startup, the producers that are still running get time to write again.
+        let has_waited = now_ms.saturating_sub(looked_ms) >= PRODUCER_RETURN_MS;
+        let mut evicted = self.evicted.filter(|it| !it.has_expired(now_ms, expiration_ms));
+        let mut earliest_ms = i64::MAX;
+        self.known.retain(buckets, |id, producer| {
+            let since_ms = if producer.heard_ms > 0 { producer.heard_ms } else { looked_ms };
+            let is_open = producer.transaction_start.is_some();
+            if is_old(since_ms) {
+                return is_open;
             }
-            let is_recent = now_ms.saturating_sub(since_ms) < expiration_ms;
-            if is_recent {
-                earliest_ms.set(earliest_ms.get().min(since_ms));
+            let may_go = !is_open && !producer.is_live && (producer.heard_ms > 0 || has_waited);
+            let looks_old =
+                || producer.last_timestamp_ms > 0 && is_old(producer.largest_timestamp_ms());
+            if counts_timestamps && may_go && looks_old() {
+                evicted = Some(Evicted::of(id, producer, now_ms).and(evicted));
+                return false;
             }
-            is_recent || producer.transaction_start.is_some()
+            earliest_ms = earliest_ms.min(since_ms);
+            true
         });
-        earliest_ms.get()
+        self.evicted = evicted;
+        earliest_ms
+    }
+
+    /// Evicts the oldest producers if a snapshot would list more than `count`.
+    pub(crate) fn evict_beyond(&mut self, count: usize, now_ms: i64) {
+        if self.listed() <= count {
+            return;
+        }
+        let before = self.known.clone();
+        self.keep_newest(count - 1);
+        let gone = before.iter().filter(|(id, _)| !self.knows(*id));
+        let gone = gone.map(|(id, producer)| Evicted::of(id, producer, now_ms));
+        self.evicted = gone.fold(self.evicted, |all, one| Some(one.and(all)));
     }
 
     /// Forgets all but `count` producers, but none with an open transaction. Their age is their
     /// place in the log, because clients choose their timestamps.
-    pub(crate) fn keep_newest(&mut self, count: usize) {
+    fn keep_newest(&mut self, count: usize) {
         let Some(last) = self.len().checked_sub(count + 1) else { return };
         let idle = self.known.iter().filter(|(_, producer)| producer.transaction_start.is_none());
         let mut ranks: Vec<_> = idle.map(|(id, producer)| (producer.last_offset(), id)).collect();
@@ -353,6 +413,19 @@ mod tests {
             }
             assert_eq!(producers.check_sequence(&batch(gone - 1, 0, 0)), SequenceCheck::New);
         }
+    }
+
+    #[test]
+    fn a_limited_snapshot_covers_the_producers_that_it_leaves_out() {
+        let mut producers = Producers::default();
+        (0..10).for_each(|id| producers.remember(&batch(id, id, 100 + id)));
+        producers.evict_beyond(10, 500);
+        assert_eq!((producers.listed(), producers.evicted()), (10, None));
+        producers.evict_beyond(8, 500);
+        assert_eq!(producers.listed(), 8);
+        let is_doubted =
+            |id: &i64| producers.may_be_evicted_retry(&batch(*id, 0, 100 + id), 500, 1);
+        assert!((0..12).filter(is_doubted).eq(0..3));
     }
 
     /// Who copies old records was taken for one that is silent for years, and a batch that came

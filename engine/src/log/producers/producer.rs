@@ -112,6 +112,11 @@ impl Producer {
         }
     }
 
+    /// The largest timestamp of the batches that it may still retry.
+    pub(super) fn largest_timestamp_ms(&self) -> i64 {
+        self.batches().iter().map(|it| it.timestamp_ms).fold(self.last_timestamp_ms, i64::max)
+    }
+
     /// The offset of its last record, or -1 if no batch is remembered.
     pub(crate) fn last_offset(&self) -> Offset {
         self.batches().last().map_or(Offset(-1), ProducerBatch::last_offset)

@@ -123,3 +123,71 @@ fn a_copy_of_a_log_does_not_fill_the_memory_with_producers_that_are_long_gone() 
         assert!(expected.contains(&known(&logs)), "{is_backlog}, {age_ms}: {}", known(&logs));
     }
 }
+
+/// Copies a batch of each producer and sequence number, as a follower does.
+fn copy(world: &World, log: &Log<FakeEnv>, time_ms: i64, sent: impl Iterator<Item = (i64, i32)>) {
+    for (id, base_sequence) in sent {
+        let options = BatchOptions { base_sequence, ..options(id) };
+        let (mut header, bytes) = batch(&[b"x"], time_ms, &options);
+        header.base_offset = log.offsets().log_end();
+        header.partition_leader_epoch = LeaderEpoch(0);
+        let payload = Slice::copy_of(&bytes[HEADER_BYTES..]).into();
+        log.append_replicated(&header, &payload).expect("a follower takes every batch");
+        world.sim.settle();
+    }
+}
+
+/// Whether the log would refuse this batch after `later_ms`, because it may be a retry.
+fn doubts(log: &Log<FakeEnv>, sent: (i64, i32), time_ms: i64, later_ms: i64) -> bool {
+    let options = BatchOptions { base_sequence: sent.1, ..options(sent.0) };
+    let (header, _) = batch(&[b"x"], time_ms, &options);
+    let now_ms = log.guarded_wall_ms() + later_ms;
+    log.shared.state.borrow().producers.may_be_evicted_retry(&header, now_ms, DAY_MS)
+}
+
+#[test]
+fn a_log_doubts_only_the_retries_of_evicted_producers_until_they_would_have_expired() {
+    let mut world = World::fresh();
+    world.volume.set_producer_state_limit(100 * PRODUCER_STATE_BYTES);
+    let mut logs = open_logs(&world, 1);
+    let old_ms = world.sim.env().wall_ms() - 2 * DAY_MS;
+    logs[0].catch_up_to(Offset(101));
+    copy(&world, &logs[0], old_ms, (0..100).map(|id| (id, 0)).chain([(7, 1)]));
+    assert!(known(&logs) < 20);
+    for _ in ["before a restart", "after it"] {
+        let log = &logs[0];
+        assert!(doubts(log, (3, 0), old_ms, DAY_MS - 60_000));
+        // This one was evicted between two batches.
+        let (header, bytes) = batch(&[b"x"], old_ms, &options(7));
+        let payload = Slice::copy_of(&bytes[HEADER_BYTES..]).into();
+        let retry = crate::batch::Accepted { header, payload };
+        let result = log.append(&retry, LeaderEpoch(0), log.guarded_wall_ms());
+        let is_full = |error: &crate::error::Error| error.kind() == crate::error::Kind::Full;
+        assert!(matches!(result, Err(AppendError::Failed(error)) if is_full(&error)));
+        assert!(!doubts(log, (7, 1), old_ms, 0) && !doubts(log, (7, 2), old_ms, 0));
+        assert!(!doubts(log, (3, 1), old_ms + 1, 0), "a later record");
+        assert!(!doubts(log, (100, 0), old_ms, 0), "a later producer");
+        assert!(!doubts(log, (3, 0), old_ms, DAY_MS + 60_000));
+        world.close(log);
+        world = World::new(world.sim);
+        logs = open_logs(&world, 1);
+    }
+}
+
+#[test]
+fn a_restart_evicts_only_producers_that_stay_silent() {
+    let world = World::fresh();
+    let logs = open_logs(&world, 1);
+    let old_ms = world.sim.env().wall_ms() - 2 * DAY_MS;
+    copy(&world, &logs[0], old_ms, (0..100).map(|id| (id, 0)));
+    world.close(&logs[0]);
+    let world = World::new(world.sim);
+    world.volume.set_producer_state_limit(100 * PRODUCER_STATE_BYTES);
+    let logs = open_logs(&world, 1);
+    check_retention(&world, &logs, 0);
+    assert_eq!(known(&logs), 100);
+    copy(&world, &logs[0], old_ms, [(7, 1)].into_iter());
+    check_retention(&world, &logs, crate::limits::PRODUCER_RETURN_MS);
+    assert_eq!(known(&logs), 1);
+    assert!(doubts(&logs[0], (3, 0), old_ms, 0) && !doubts(&logs[0], (7, 0), old_ms, 0));
+}

@@ -143,6 +143,10 @@ fn try_append<E: Env>(
     if let Some(error) = state.status.refusal().or(state.tasks.out_of_space.error()) {
         return Err(AppendError::Failed(error.clone()));
     }
+    let expiration_ms = state.settings.producer_id_expiration_ms;
+    if state.producers.may_be_evicted_retry(header, now_ms, expiration_ms) {
+        return Err(AppendError::Failed(producer_expiry::refuse_retry(shared, header)));
+    }
     match state.producers.check_sequence(header) {
         SequenceCheck::New => {}
         SequenceCheck::Duplicate(known) => {

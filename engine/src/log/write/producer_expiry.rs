@@ -1,11 +1,14 @@
 //! Forgets the producers of a log that have been silent for `producer.id.expiration.ms`.
 //!
 //! A replay or a copy of a log also meets producers that have expired long ago. Only the timestamps
-//! of their records show that. Clients choose those, so they count only if memory is nearly full.
+//! of their records show that. Clients choose those, so they count only if memory is nearly full,
+//! and the log then refuses what may be a retry of those producers.
 
 use std::rc::Rc;
 
 use crate::{
+    batch::Header,
+    error::{Error, Kind},
     io::Env,
     limits::PRODUCER_BUCKETS_PER_TURN,
     log::{producers::Silence, state::Shared},
@@ -19,6 +22,20 @@ pub(crate) fn note_growth<E: Env>(shared: &Rc<Shared<E>>) {
         let (log, now_ms) = (shared.clone(), shared.volume.guarded_wall_ms());
         shared.env.spawn(async move { expire(&log, now_ms).await });
     }
+}
+
+/// The error for a batch that may be an evicted producer's retry. A log reports its first one.
+pub(super) fn refuse_retry<E: Env>(shared: &Shared<E>, header: &Header) -> Error {
+    if shared.counted_producers.note_refused_retry() {
+        crate::notice!(
+            "millrace: {}: refusing old records of producer {}, which may be stored already; the \
+             state of such producers was evicted near millrace.producer.state.bytes; restart the \
+             producer or wait for producer.id.expiration.ms, and raise that limit",
+            shared.name,
+            header.producer_id.0
+        );
+    }
+    Error::new(Kind::Full, "the batch may be the retry of an evicted producer")
 }
 
 /// Other tasks run in between if the log has many producers.

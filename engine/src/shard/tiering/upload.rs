@@ -384,7 +384,7 @@ impl<'a, E: Env> Upload<'a, E> {
         &mut self,
         last: &Range,
         before: EndState,
-        producers: ProducerSnapshot,
+        mut producers: ProducerSnapshot,
     ) -> Result<EndState> {
         assert!(last.base < last.end, "a range has an offset");
         // A log that was moved or truncated has forgotten its producers.
@@ -392,8 +392,10 @@ impl<'a, E: Env> Upload<'a, E> {
             return Err(Error::new(Kind::Retry, "its log was moved or truncated"));
         }
         let (known, aborted, end) = (self.log.producer_snapshot(), self.aborted.clone(), last.end);
+        let now_ms = self.worker.env().wall_ms();
         let encode = move || {
-            let state = before.advanced(producers, end, &aborted, |id| known.contains(id));
+            producers.limit_to(&known, now_ms);
+            let state = before.advanced(producers, end, &aborted);
             (state.encode(end), state)
         };
         let (bytes, state) = self.worker.env().run_long(encode).await;

@@ -23,6 +23,7 @@ pub(crate) struct CountedProducers {
     at_last_expiry: Cell<usize>,
     /// None of them has been silent since before this wall time.
     silent_since_ms: Cell<Option<i64>>,
+    has_refused_retry: Cell<bool>,
 }
 
 impl CountedProducers {
@@ -33,6 +34,11 @@ impl CountedProducers {
 
     pub(crate) fn set_silent_since(&self, since_ms: i64) {
         self.silent_since_ms.set(Some(since_ms));
+    }
+
+    /// Returns whether this is the first one.
+    pub(crate) fn note_refused_retry(&self) -> bool {
+        !self.has_refused_retry.replace(true)
     }
 
     pub(crate) fn note_expiry(&self) {
