@@ -282,10 +282,6 @@ pub const OPENING_BUFFER_BYTES: usize = 8 * READ_CHUNK_BYTES;
 /// few descriptors meanwhile.
 pub const LOGS_CLOSED_AT_ONCE: usize = 32;
 
-/// Longest time that a shard's logs together take to close at a stop, in milliseconds; well below
-/// the 90 seconds that service managers grant. What is not closed is recovered at the next start.
-pub const CLOSE_DEADLINE_MS: u64 = 30_000;
-
 /// Shards of one process.
 pub const SHARDS_MAX: usize = 256;
 

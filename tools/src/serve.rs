@@ -3,6 +3,7 @@
 use std::{
     io::IsTerminal,
     path::{Path, PathBuf},
+    thread,
 };
 
 use clap::{Args, Subcommand};
@@ -201,7 +202,7 @@ impl Serve {
         let logging = Logging::start(format)
             .map_err(|error| Failure::line(format!("cannot start logging: {error}")))?;
         let (running, watch) =
-            start(config, &resources).inspect_err(|_| logging.startup_failed())?;
+            start(config, &resources, logging).inspect_err(|_| logging.startup_failed())?;
         let (version, summary) = (env!("CARGO_PKG_VERSION"), running.summary());
         logging.announce(&format!("millrace {version} {summary}"));
         systemd::ready(summary);
@@ -245,7 +246,11 @@ fn warn_about(config: &BrokerConfig) {
 }
 
 /// Starts the broker, and returns when it serves clients.
-fn start(config: BrokerConfig, resources: &Resources) -> Outcome<(broker::Running, Watch)> {
+fn start(
+    config: BrokerConfig,
+    resources: &Resources,
+    logging: Logging,
+) -> Outcome<(broker::Running, Watch)> {
     warn_about(&config);
     let watch = Watch::begin()
         .map_err(|error| Failure::line(format!("cannot install signal handlers: {error}")))?;
@@ -253,11 +258,30 @@ fn start(config: BrokerConfig, resources: &Resources) -> Outcome<(broker::Runnin
     let worker = Some(crate::schemas::worker::command());
     let running = broker::start_with_worker(config, resources.options(), worker)?;
     let stop = running.stopper();
-    watch.running(move || {
-        systemd::stopping();
+    if let Err(error) = exit_at_deadline(&running, logging) {
         stop();
+        running.wait()?;
+        return Err(Failure::line(format!("cannot start a thread: {error}; raise `ulimit -u`")));
+    }
+    watch.running(move || {
+        // This starts the deadline, so it comes first.
+        stop();
+        systemd::stopping();
     });
     Ok((running, watch))
+}
+
+/// Ends the process if a shutdown takes too long, whatever its other threads wait for.
+fn exit_at_deadline(running: &broker::Running, logging: Logging) -> std::io::Result<()> {
+    let until_overdue = running.shutdown_watch();
+    let exit = move || {
+        let error = until_overdue();
+        logging.exiting();
+        millrace_engine::notice!(error: "millrace: {error}");
+        millrace_engine::notice::flush();
+        signal_hook::low_level::exit(1);
+    };
+    thread::Builder::new().name("shutdown".to_owned()).spawn(exit).map(drop)
 }
 
 impl Config {

@@ -344,6 +344,12 @@ impl BrokerConfig {
         Reader(&self.settings).number("millrace.metrics.max.client.series")
     }
 
+    /// `millrace.shutdown.timeout.ms`.
+    #[must_use]
+    pub fn shutdown_timeout_ms(&self) -> u64 {
+        Reader(&self.settings).number("millrace.shutdown.timeout.ms")
+    }
+
     /// `millrace.io.backend`: `auto`, `io_uring` or `epoll`.
     #[must_use]
     pub fn io_backend(&self) -> String {

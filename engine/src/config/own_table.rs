@@ -233,6 +233,11 @@ pub(super) const OWN: &[Definition] = &[
     row("millrace.shards.share.cpus", Rule::Boolean, Some("false"),
         "Allows more shards than CPUs, in which case they are pinned only if a CPU is isolated. \
          This is meant for tests."),
+    row("millrace.shutdown.timeout.ms", Rule::Integer(Int, 1000, 3_600_000), Some("60000"),
+        "The longest time from SIGTERM to the exit. Waits for other nodes, clients and the bucket \
+         end after half of it. If a disk has not closed its logs by the end, the node exits with \
+         an error and loses no acknowledged record. Keep it 5 s below the timeout of the service \
+         manager."),
     row("millrace.spin.us", Rule::Integer(Int, 0, 1_000_000), Some("20"),
         "The longest time that an idle pinned shard busy-polls before it sleeps, in microseconds. \
          It polls only while that tends to find work. 0 disables polling. The epoll backend \

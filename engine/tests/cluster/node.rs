@@ -195,9 +195,12 @@ impl Process {
             let join = Join::new(self.shards().len());
             for (index, shard) in self.shards().into_iter().enumerate() {
                 let (env, slot) = (shard.env().clone(), join.slot(index));
-                env.spawn(async move { slot.fulfil(Box::pin(shard.close()).await) });
+                env.spawn(async move {
+                    let deadline = shard.env().sleep(std::time::Duration::from_secs(30));
+                    slot.fulfil(millrace_engine::io::race(Box::pin(shard.close()), deadline).await);
+                });
             }
-            if join.wait().await.iter().all(|closed| matches!(closed, Some(Ok(())))) {
+            if join.wait().await.iter().all(|closed| matches!(closed, Some(Some(Ok(()))))) {
                 let _fails_on_a_full_disk = node.mark_clean_stop().await;
             }
         }

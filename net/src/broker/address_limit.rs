@@ -4,12 +4,10 @@ use std::{
     collections::{BTreeMap, btree_map::Entry},
     net::{IpAddr, ToSocketAddrs},
     sync::{Arc, Mutex, PoisonError},
+    thread,
 };
 
-use millrace_engine::{
-    config::ConnectionLimits,
-    io::{Spawn, runtime::RealEnv},
-};
+use millrace_engine::{config::ConnectionLimits, io::oneshot};
 
 /// The open connections of each address. It is locked only when a connection opens or closes.
 pub(super) type AddressCounts = Arc<Mutex<BTreeMap<IpAddr, usize>>>;
@@ -33,14 +31,12 @@ impl AddressLimit {
     /// A place for a new connection, or `None` if its address has too many.
     pub(super) async fn take(
         &mut self,
-        env: &RealEnv,
         limits: &ConnectionLimits,
         address: IpAddr,
     ) -> Option<Place> {
         if self.written != limits.overrides {
             self.written.clone_from(&limits.overrides);
-            let written = self.written.clone();
-            self.resolved = env.run_long(move || resolve(&written)).await;
+            self.resolved = resolve_on_thread(self.written.clone()).await;
         }
         let address = address.to_canonical();
         let limit = self.resolved.get(&address).copied().unwrap_or(limits.per_address);
@@ -51,6 +47,24 @@ impl AddressLimit {
             Place(self.counts.clone(), address)
         })
     }
+}
+
+/// A name server may never respond. A thread of a pool would be missing then, and a shutdown would
+/// wait for it.
+async fn resolve_on_thread(overrides: Vec<(String, usize)>) -> BTreeMap<IpAddr, usize> {
+    let (sender, receiver) = oneshot::channel();
+    // If no thread can be started, the addresses still have their limits.
+    let literal = |(host, limit): &(String, usize)| {
+        Some((host.parse::<IpAddr>().ok()?.to_canonical(), *limit))
+    };
+    let addresses = overrides.iter().filter_map(literal).collect();
+    let look_up = move || sender.send(resolve(&overrides));
+    if let Err(error) = thread::Builder::new().name("lookup".to_owned()).spawn(look_up) {
+        millrace_engine::notice!(
+            "millrace: ignoring the host names in max.connections.per.ip.overrides: {error}"
+        );
+    }
+    receiver.await.unwrap_or(addresses)
 }
 
 fn resolve(overrides: &[(String, usize)]) -> BTreeMap<IpAddr, usize> {

@@ -115,6 +115,11 @@ impl ControlLink {
         self.order(Order::Leave);
     }
 
+    /// Ends the thread of a node that has no shards. It never waits.
+    pub(super) fn abandon_handover(&self) {
+        drop(self.remote.try_send(THREAD, Order::End { is_clean: false }));
+    }
+
     fn order(&self, order: Order) {
         // A thread that has ended has reported why.
         drop(self.remote.send(THREAD, order));

@@ -9,6 +9,7 @@ mod address_limit;
 mod balance;
 mod control;
 mod controller_clients;
+mod deadline;
 mod directory_watch;
 mod last_run;
 mod limit_warnings;
@@ -61,6 +62,7 @@ pub use self::resources::Resources;
 use self::{
     address_limit::AddressCounts,
     control::{Control, ControlLink},
+    deadline::Deadline,
     directory_watch::DirectoryWatch,
     route::Route,
 };
@@ -120,6 +122,7 @@ struct Plan {
     /// What the shards cannot open, for all of them to tell.
     offline: OfflinePartitions,
     ready: Mutex<mpsc::SyncSender<Result<Ready>>>,
+    deadline: Arc<Deadline>,
     /// The first thing that kept a shard from a clean stop.
     unclean: Mutex<Option<Error>>,
     /// Messages that shards have sent to each other, of the shards that have ended.
@@ -147,6 +150,7 @@ pub struct Running {
     registry: Option<crate::registry::Server>,
     summary: String,
     directories: DirectoryWatch,
+    deadline: Arc<Deadline>,
 }
 
 /// Starts a broker; returns when every shard serves.
@@ -241,6 +245,7 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
         published,
         sockets: Mutex::new(sockets),
         ready: Mutex::new(ready_sender),
+        deadline: running.deadline.clone(),
         unclean: Mutex::new(None),
         hops: AtomicU64::new(0),
     });
@@ -346,6 +351,7 @@ impl Running {
             registry: None,
             summary: String::new(),
             directories: DirectoryWatch::hold(&config.log_dirs, health)?,
+            deadline: Arc::new(Deadline::new(config)),
         })
     }
 
@@ -434,7 +440,9 @@ impl Running {
         let control = self.control.as_ref().map(Control::link);
         let monitor = Arc::downgrade(&self.monitor);
         let uploads = self.broker.as_ref().map(|it| it.0.last_uploads.clone()).unwrap_or_default();
+        let deadline = self.deadline.clone();
         move || {
+            deadline.begin();
             if let Some(monitor) = monitor.upgrade() {
                 monitor.set_stopping();
             }
@@ -443,6 +451,23 @@ impl Running {
                 None => remote.iter().for_each(stop_shards),
             }
         }
+    }
+
+    /// A function for a thread of its own. It returns once a shutdown has lasted for
+    /// `millrace.shutdown.timeout.ms`. The caller must then end the process, because
+    /// [`Running::wait`] does not return while a disk hangs.
+    pub fn shutdown_watch(&self) -> impl FnOnce() -> Error + Send + 'static {
+        let remote = self.broker.as_ref().map(|(_, shards)| shards.remote());
+        let control = self.control.as_ref().map(Control::link);
+        let deadline = self.deadline.clone();
+        let end_handover = move || match remote {
+            // A stuck shard has a full queue, and must not keep the others from their logs.
+            Some(remote) => (0..).map(ShardId).take(remote.shards()).for_each(|shard| {
+                let _has_ended_or_is_stuck = remote.try_send(shard, ShardMessage::Stop);
+            }),
+            None => control.iter().for_each(ControlLink::abandon_handover),
+        };
+        move || deadline.watch(end_handover)
     }
 
     /// Waits until the broker has stopped; every log is flushed and marked clean then. Returns how

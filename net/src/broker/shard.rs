@@ -82,18 +82,31 @@ pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
             env.spawn(async move { queue.serve(broker).await });
         }
     }
-    serve(&broker, &connections, AddressLimit::new(plan.address_counts.clone())).await;
-    if let Some(tiering) = tiering {
-        super::tiering::stop(&env, &plan, tiering).await;
-    }
+    let limit = AddressLimit::new(plan.address_counts.clone());
+    race(serve(&broker, &connections, limit), shard.stopped()).await;
+    let finish = async {
+        race(drain(&shard, &connections), env.sleep(limits::DRAIN_DEADLINE)).await;
+        if let Some(tiering) = tiering {
+            super::tiering::stop(&env, &plan, tiering).await;
+        }
+    };
+    race(finish, env.sleep(plan.deadline.left_for_others())).await;
+    close(&shard, &plan, &listed).await;
+}
+
+/// Closes the logs, after the list of partitions is `listed`.
+async fn close(shard: &Shard<RealEnv>, plan: &Plan, listed: &Signal) {
+    let env = shard.env();
     race(listed.wait(), env.sleep(limits::DRAIN_DEADLINE)).await;
-    let closed = shard.close().await;
+    let closed = race(shard.close(), env.sleep(plan.deadline.left())).await;
     plan.hops.fetch_add(shard.counters().hops, Ordering::AcqRel);
-    if let Err(error) = closed {
-        plan.unclean(Error::new(
+    match closed {
+        Some(Ok(())) => {}
+        Some(Err(error)) => plan.unclean(Error::new(
             error.kind(),
             format!("unclean shutdown, the next startup will run recovery: {error}"),
-        ));
+        )),
+        None => plan.unclean(plan.deadline.missed()),
     }
 }
 
@@ -271,7 +284,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
     }
 }
 
-/// Serves connections until the shard is told to stop, then lets them finish what they read.
+/// Serves connections until the shard is told to stop.
 async fn serve(broker: &Rc<Broker>, connections: &Rc<Connections>, mut limit: AddressLimit) {
     let env = broker.shard.env();
     while let Some(arrival) = broker.shard.next_connection().await {
@@ -286,21 +299,22 @@ async fn serve(broker: &Rc<Broker>, connections: &Rc<Connections>, mut limit: Ad
             broker.recorder.refused(Refusal::ConnectionLimit, address, env.monotonic_ns());
             continue;
         };
-        if let Some(place) = limit.take(env, config.connection_limits(), address).await {
+        if let Some(place) = limit.take(config.connection_limits(), address).await {
             let places = Box::new((place, on_node));
             env.spawn(conn::serve_placed(connections.clone(), arrival, Some(seat), places));
         } else {
             broker.recorder.refused(Refusal::AddressLimit, address, env.monotonic_ns());
         }
     }
-    let drained = async {
-        while connections.is_busy() {
-            env.sleep(limits::DRAIN_INTERVAL).await;
-        }
-        // Other shards may still ask for this one's partitions until they have drained too.
-        broker.shard.drained_everywhere().await;
-    };
-    race(drained, env.sleep(limits::DRAIN_DEADLINE)).await;
+}
+
+/// Lets the connections finish the requests that they have read.
+async fn drain(shard: &Shard<RealEnv>, connections: &Connections) {
+    while connections.is_busy() {
+        shard.env().sleep(limits::DRAIN_INTERVAL).await;
+    }
+    // Other shards may still ask for this one's partitions until they have drained too.
+    shard.drained_everywhere().await;
 }
 
 #[cfg(test)]

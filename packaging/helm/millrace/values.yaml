@@ -127,6 +127,7 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 priorityClassName: ""
+# Keep it above millrace.shutdown.timeout.ms, which is 60 s by default.
 terminationGracePeriodSeconds: 90
 nodeSelector: {}
 tolerations: []

@@ -11,6 +11,7 @@ mod memory_and_idle;
 mod monitoring;
 mod restrictions;
 mod server_properties;
+mod shutdown_deadline;
 mod small_buffers;
 mod start_and_stop;
 mod startup;

@@ -23,8 +23,9 @@ use crate::{
     shims,
 };
 
-/// The longest wait for the brokers to end.
-const STOP_WAIT: Duration = Duration::from_secs(60);
+/// The longest wait for the brokers to end. As in the systemd unit and the Helm chart, it is above
+/// the default of `millrace.shutdown.timeout.ms`.
+const STOP_WAIT: Duration = Duration::from_secs(90);
 
 const POLL: Duration = Duration::from_millis(10);
 

@@ -1,5 +1,5 @@
 //! Shutdown of a shard: it stops taking connections, waits until no shard sends requests any more,
-//! and closes its logs a few at a time within a deadline.
+//! and closes its logs a few at a time. The caller sets the deadline.
 //!
 //! A log that cannot be closed cleanly is recovered at the next startup. No acknowledged record
 //! depends on a clean close.
@@ -11,9 +11,9 @@ use std::{
 };
 
 use crate::{
-    error::{Error, Kind, Result},
-    io::{Env, race},
-    limits::{CLOSE_DEADLINE_MS, LOGS_CLOSED_AT_ONCE, UNSEALED_CLOSE_FROM_LOGS},
+    error::Result,
+    io::Env,
+    limits::{LOGS_CLOSED_AT_ONCE, UNSEALED_CLOSE_FROM_LOGS},
     shard::{
         Shard, messaging::frame::Header, partition::Partition, requests::Stop, sync::signal::Signal,
     },
@@ -69,41 +69,20 @@ impl<E: Env> Shard<E> {
     }
 
     /// Flushes and closes every log, so that the next start reads few batches, if any. Returns
-    /// the first failure; the others are closed all the same.
+    /// the first failure; the others are closed all the same. It waits for as long as a disk hangs.
     pub async fn close(&self) -> Result<()> {
         self.begin_stop();
         self.end_all_coordinators();
-        let deadline_ns = self.env().monotonic_ns() + CLOSE_DEADLINE_MS * 1_000_000;
-        let closed = match self.close_logs().await {
-            Ok(()) => self.wait_for_changed_logs(deadline_ns).await,
-            failed => failed,
-        };
-        // The other shards need this one to release the shared journal, also after a failure.
-        let close_journals = async {
-            for directory in self.log_directories() {
-                directory.volume.close_journals().await;
-            }
-        };
-        let left = match closed {
-            Ok(()) => Duration::from_millis(CLOSE_DEADLINE_MS),
-            Err(_) => Duration::from_nanos(deadline_ns.saturating_sub(self.env().monotonic_ns())),
-        };
-        // The next startup replays a journal that is left.
-        race(close_journals, self.env().sleep(left)).await;
-        closed
-    }
-
-    /// A stop is clean only after the logs that a repair or a move is closing are fsynced too.
-    async fn wait_for_changed_logs(&self, deadline_ns: u64) -> Result<()> {
-        while self.inner.partitions.has_logs_in_change() {
-            if self.env().monotonic_ns() >= deadline_ns {
-                let text = "a log was still being truncated or moved because the disk is slow; \
-                            the next startup recovers it";
-                return Err(Error::new(Kind::Fatal, text));
-            }
+        let closed = self.close_logs().await;
+        // A stop is clean only after the logs that a repair or a move is closing are fsynced too.
+        while closed.is_ok() && self.inner.partitions.has_logs_in_change() {
             self.env().sleep(CHANGE_POLL).await;
         }
-        Ok(())
+        // The other shards need this one to release the shared journal, also after a failure.
+        for directory in self.log_directories() {
+            directory.volume.close_journals().await;
+        }
+        closed
     }
 
     async fn close_logs(&self) -> Result<()> {
@@ -123,19 +102,8 @@ impl<E: Env> Shard<E> {
         for _ in 0..count.min(LOGS_CLOSED_AT_ONCE) {
             self.env().spawn(close_remaining(closing.clone(), count >= UNSEALED_CLOSE_FROM_LOGS));
         }
-        let deadline = Duration::from_millis(CLOSE_DEADLINE_MS);
-        race(closing.ended.wait(), self.env().sleep(deadline)).await;
-        let left = closing.left.get();
-        let outcome = closing.outcome.replace(Ok(()));
-        if left > 0 {
-            let seconds = deadline.as_secs();
-            let text = format!(
-                "{left} of {count} logs were not closed within {seconds} s because the disk is \
-                 slow; the next startup recovers them"
-            );
-            return outcome.and(Err(Error::new(Kind::Fatal, text)));
-        }
-        outcome
+        closing.ended.wait().await;
+        closing.outcome.replace(Ok(()))
     }
 }
 
