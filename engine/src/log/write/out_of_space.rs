@@ -52,15 +52,16 @@ pub(crate) fn begin<E: Env>(shared: &Rc<Shared<E>>, error: &io::Error) {
 
 /// What ends the shortage. `scarce` is the disk's free space, if that is known to be low.
 fn remedy(error: &io::Error, scarce: Option<Space>) -> String {
-    match (error.raw_os_error(), scarce) {
-        (Some(libc::EMFILE), _) => "raise the broker's open file limit".to_owned(),
-        (Some(libc::ENFILE), _) => "raise the host's fs.file-max".to_owned(),
-        (Some(libc::EDQUOT), _) => "raise the disk quota, or delete records".to_owned(),
-        (_, Some(space)) => format!(
+    match scarce {
+        _ if !Error::is_full(error) => "raise the open file limit".to_owned(),
+        _ if error.kind() == io::ErrorKind::QuotaExceeded => {
+            "raise the disk quota, or delete records".to_owned()
+        }
+        Some(space) => format!(
             "free disk space (records leave the last {} MiB of this disk to the metadata)",
             space.headroom_bytes() >> 20
         ),
-        (_, None) => "free disk space or inodes".to_owned(),
+        None => "free disk space or inodes".to_owned(),
     }
 }
 
