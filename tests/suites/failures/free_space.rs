@@ -22,6 +22,9 @@ use millrace_tests::{
 const MIB: u64 = 1 << 20;
 const PROGRAMS: [&str; 2] = ["df", "fallocate"];
 
+/// The records of [`Connection::produce`] are old, and retention would empty a full disk.
+const KEPT: (&str, &str) = ("log.retention.ms", "-1");
+
 fn free_bytes(disk: &Mount) -> u64 {
     let output = Command::new("df").args(["-B1", "--output=avail"]).arg(disk.path()).output();
     let text = String::from_utf8(output.expect("it is installed").stdout).expect("text");
@@ -72,7 +75,8 @@ impl Node {
         let data_dir = Some(disks[0].path().to_owned());
         let more_data_dirs = vec![disks[1].path().to_owned()];
         let options = Options { data_dir, more_data_dirs, ..Options::default().with_shards(8) };
-        let broker = Broker::start(options.with("offsets.topic.num.partitions", "8"));
+        let broker =
+            Broker::start(options.with(KEPT.0, KEPT.1).with("offsets.topic.num.partitions", "8"));
         let node = Self { broker, disks };
         node.create("hog", 1);
         assert_eq!(node.on_first_disk(), ["hog-0"]);
@@ -190,7 +194,7 @@ fn a_producer_and_the_log_say_that_the_disk_is_full() {
 
 /// Three nodes. The third has a small disk, with a headroom of 30 MiB.
 fn cluster_on(disk: &Mount) -> Cluster {
-    let mut cluster = Cluster::configure(&["127.0.0.1"; 3], 3, &STEADY);
+    let mut cluster = Cluster::configure(&["127.0.0.1"; 3], 3, &[&STEADY[..], &[KEPT]].concat());
     cluster.node(3).set("log.dirs", &disk.path().join("logs").to_string_lossy());
     cluster.start_all();
     cluster.wait_for_brokers();
