@@ -20,7 +20,7 @@ use crate::{
     logging::{Format, Logging},
     output::Output,
     settings,
-    signal::Watch,
+    signal::{self, Watch},
     systemd,
 };
 
@@ -278,8 +278,7 @@ fn exit_at_deadline(running: &broker::Running, logging: Logging) -> std::io::Res
         let error = until_overdue();
         logging.exiting();
         millrace_engine::notice!(error: "millrace: {error}");
-        millrace_engine::notice::flush();
-        signal_hook::low_level::exit(1);
+        signal::exit_now(1);
     };
     thread::Builder::new().name("shutdown".to_owned()).spawn(exit).map(drop)
 }

@@ -92,6 +92,12 @@ pub fn end_while(is_fatal: &Arc<AtomicBool>) -> io::Result<()> {
     signals.try_for_each(|it| flag::register_conditional_default(it, is_fatal.clone()).map(drop))
 }
 
+/// Flushes the log and ends the process, whatever its other threads are doing.
+pub fn exit_now(code: i32) -> ! {
+    millrace_engine::notice::flush();
+    low_level::exit(code)
+}
+
 /// SIGHUP, unless it is ignored.
 fn hangup() -> Option<i32> {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();

@@ -187,10 +187,7 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
     let store = config.tier().map(Store::open).transpose()?;
     let sockets = sockets::bind(&config, options.shards)?;
     let (route, published) = (Arc::<Route<Arc<Image>>>::default(), Arc::<AtomicU64>::default());
-    let health = DiskHealth::of_directories(&config.log_dirs)?;
-    for disk in &health {
-        disk.state_caps(config.disk_bytes_per_second(), config.disk_requests_per_second());
-    }
+    let health = disk_health(&config)?;
     let mut running = Running::begin(&config, &security, &health, &sockets)?;
     let setup =
         member::prepare(&config, &security, &health[0], &sockets, options.shards, &published)?;
@@ -251,6 +248,14 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
     });
     let served = plan.and_then(|plan| running.serve(plan, &options, &route, &ready));
     if let Err(error) = served { Err(running.abort(&meta, error)) } else { Ok(running) }
+}
+
+fn disk_health(config: &BrokerConfig) -> Result<Vec<DiskHealth>> {
+    let health = DiskHealth::of_directories(&config.log_dirs)?;
+    for disk in &health {
+        disk.state_caps(config.disk_bytes_per_second(), config.disk_requests_per_second());
+    }
+    Ok(health)
 }
 
 fn ready_as_controller(mut running: Running, address: &str, image: Arc<Image>) -> Running {

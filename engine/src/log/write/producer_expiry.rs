@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use crate::{
     batch::Header,
-    error::{Error, Kind},
+    error::Error,
     io::Env,
     limits::PRODUCER_BUCKETS_PER_TURN,
     log::{producers::Silence, state::Shared},
@@ -35,7 +35,7 @@ pub(super) fn refuse_retry<E: Env>(shared: &Shared<E>, header: &Header) -> Error
             header.producer_id.0
         );
     }
-    Error::new(Kind::Full, "the batch may be the retry of an evicted producer")
+    Error::at_limit("the batch may be the retry of an evicted producer")
 }
 
 /// Other tasks run in between if the log has many producers.
