@@ -177,15 +177,19 @@ fn a_producer_and_the_log_say_that_the_disk_is_full() {
     let node = Node::start();
     node.fill_first_disk();
     let servers = node.broker.bootstrap();
-    let soon = "request.timeout.ms=500 delivery.timeout.ms=1000 retry.backoff.ms=1000";
-    let blocked = format!("{soon} max.block.ms=500 buffer.memory=20000 batch.size=10000");
-    let records = format!("{:5000}\n", "x");
-    for (settings, count) in [("retries=0", 1), (soon, 1), (blocked.as_str(), 10)] {
+    let timeout = "request.timeout.ms=MS delivery.timeout.ms=2MS";
+    let blocked = format!("{timeout} max.block.ms=MS buffer.memory=20000 batch.size=10000");
+    let record = format!("{:5000}\n", "x");
+    for (settings, count) in [("retries=0", 1), (timeout, 1), (blocked.as_str(), 10)] {
         let settings = settings.replace(' ', " --producer-property ");
-        let line = format!("produce --topic hog --producer-property {settings}");
-        // A slow host may give no response in time.
-        let mut said = (0..10).map(|_| complaint(&servers, &line, &records.repeat(count)));
-        assert!(said.any(|it| it.contains("disk is full")), "{line}");
+        // A slow host needs longer timeouts to give a response.
+        let mut said = [300, 3_000, 20_000].into_iter().map(|ms: u32| {
+            let settings = settings.replace("2MS", &(2 * ms).to_string());
+            let settings = settings.replace("MS", &ms.to_string());
+            let line = format!("produce --topic hog --producer-property {settings}");
+            complaint(&servers, &line, &record.repeat(count))
+        });
+        assert!(said.any(|it| it.contains("disk is full")), "{settings}");
     }
     let log = node.broker.log();
     let line = log.lines().find(|it| it.contains("writes are refused")).expect("it is logged");
