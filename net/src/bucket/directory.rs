@@ -53,7 +53,11 @@ impl Directory {
 
     /// A file that is not found counts as missing only if the directory is there.
     fn checked<T>(&self, outcome: io::Result<Option<T>>) -> Outcome<Option<T>> {
-        let failed = |error| BucketError::Failed(format!("{}: {error}", self.root.display()));
+        let failed = |error: io::Error| {
+            let cause = (error.kind() == ErrorKind::NotFound).then(|| check_mounted(&self.root));
+            let cause = cause.and_then(Result::err).unwrap_or(error);
+            BucketError::Failed(format!("{}: {cause}", self.root.display()))
+        };
         let found = outcome.map_err(failed)?;
         if found.is_none() {
             // A copy may lack the scratch folder, but an unmounted volume has no backup either.
@@ -62,7 +66,7 @@ impl Directory {
             let is_copy = || fs::read_dir(&self.root).is_ok_and(|all| all.flatten().any(is_backup));
             if let Some(error) = fs::metadata(self.root.join(SCRATCH)).err().filter(|_| !is_copy())
             {
-                return Err(failed(check_mounted(&self.root).err().unwrap_or(error)));
+                return Err(failed(error));
             }
         }
         Ok(found)

@@ -32,14 +32,16 @@ pub async fn keep_clock_record<E: Env>(shard: Shard<E>, last: Option<ClockRecord
 
 fn warn_of_gaps(record: &ClockRecord) {
     let Some(newest) = record.gaps.last() else { return };
-    let text = |ms: i64| {
-        humantime::format_duration(Duration::from_secs(ms.unsigned_abs().div_ceil(1_000)))
+    let text = |ms: i64| match ms.unsigned_abs().div_ceil(60_000) {
+        minutes @ ..120 => format!("{minutes} min"),
+        minutes @ ..2_880 => format!("{} hours", minutes / 60),
+        minutes => format!("{} days", minutes / 1_440),
     };
     crate::notice!(
         "millrace: the node was stopped for {}, or its clock is that far ahead; what only this gap \
          has made old is kept for another {} (millrace.clock.grace.ms); if the clock is wrong, \
          correct it before then",
-        text(record.gaps.iter().map(|gap| gap.size_ms).sum::<i64>() / 60_000 * 60_000),
+        text(record.gaps.iter().map(|gap| gap.size_ms).sum()),
         text(newest.grace_ms)
     );
 }
