@@ -83,6 +83,8 @@ fn a_cordoned_directory_gets_no_partitions() {
         assert_eq!(count_partitions(directory, topic), 4);
     };
     assert_created_in("early", &second);
+    let balanced = run_at(address, "cluster balance");
+    assert!(balanced.stdout.ends_with(b"Balanced. Moved 0 leaders.\n"), "{balanced:?}");
 
     let topic = filled!(AlterReplicaLogDirTopic { name: "early".into(), partitions: vec![0] });
     let path = first.to_str().expect("our own name").into();
@@ -136,6 +138,9 @@ fn the_restrictions_in_one_nodes_file_hold_at_every_broker() {
     assert_refused(other, "topics create --topic chosen --replica-assignment 3", CORDONED);
     assert_eq!(cluster.reassign("orders", 0, Some(&[3])), ErrorCode::InvalidReplicaAssignment);
     assert_refused(other, "topics delete --topic orders", "delete.topic.enable is false on node 1");
+    let balanced = run_at(other, "cluster balance");
+    assert!(balanced.stdout.ends_with(b"Balanced. Moved 0 leaders.\n"), "{balanced:?}");
+    assert_refused(other, "cluster decommission --broker 2 --dry-run", CORDONED);
 
     done(cluster.node(3).address(), &format!("configs alter --broker 3 --add-config {CORDONED}="));
     done(other, "topics create --topic chosen --replica-assignment 3");

@@ -44,6 +44,7 @@ pub struct DiskMove {
 
 struct Disk<'a> {
     path: &'a str,
+    is_cordoned: bool,
     /// The bytes that moves may still bring.
     room_bytes: u64,
     /// The weight at which it counts as full.
@@ -101,7 +102,7 @@ pub fn lacks_room(
     let moved: BTreeSet<_> = moves.iter().map(|it| (&*it.id.0, it.id.1)).collect();
     replicas.retain(|it| !moved.contains(&(it.topic, it.index)));
     replicas.retain(|it| is_movable(&(it.topic.into(), it.index)));
-    disks.iter().enumerate().any(|(at, disk)| {
+    disks.iter().enumerate().filter(|(_, disk)| !disk.is_cordoned).any(|(at, disk)| {
         let coming = moves.iter().filter(|it| it.to == disk.path).map(|it| needed_bytes(it.bytes));
         let left_bytes = disk.room_bytes.saturating_sub(coming.sum());
         replicas.iter().any(|it| it.from != at && needed_bytes(it.bytes) > left_bytes)
@@ -119,6 +120,7 @@ fn read<'a>(dirs: &'a [LogDir], measure: DiskMeasure<'_>) -> (Vec<Disk<'a>>, Vec
         let capacity = if is_by_bytes { (own_bytes + free_bytes as f64).max(1.0) } else { 1.0 };
         disks.push(Disk {
             path: &dir.path,
+            is_cordoned: dir.is_cordoned,
             room_bytes: room_bytes(dir),
             capacity,
             weight: 0,
@@ -221,6 +223,7 @@ mod tests {
             failure: None,
             total_bytes: Some(total_bytes),
             usable_bytes,
+            is_cordoned: false,
             logs,
         }
     }

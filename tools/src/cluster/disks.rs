@@ -28,6 +28,9 @@ impl Disks {
                 }
             }
         }
+        if let Some(id) = ids.first() {
+            admin.find_cordoned(*id, &mut dirs)?;
+        }
         Ok(Self { dirs, listed_as })
     }
 
@@ -48,7 +51,7 @@ pub fn space_of(dir: &LogDir) -> Option<Space> {
 /// the broker demands, because partitions grow during their copy.
 pub fn room_bytes(dir: &LogDir) -> u64 {
     match space_of(dir) {
-        _ if dir.failure.is_some() => 0,
+        _ if dir.failure.is_some() || dir.is_cordoned => 0,
         Some(space) => {
             let free_bytes = space.usable_bytes.saturating_sub(space.copy_reserve_bytes(0));
             free_bytes.saturating_sub(space.total_bytes / 10).max(free_bytes / 200)

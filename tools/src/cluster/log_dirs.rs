@@ -180,6 +180,7 @@ mod tests {
             failure: None,
             total_bytes: Some(9),
             usable_bytes: None,
+            is_cordoned: false,
             logs: vec![log],
         };
         let expected = concat!(

@@ -18,6 +18,8 @@ struct Room {
     left_bytes: i128,
     /// That of its emptiest disk.
     largest_bytes: u64,
+    /// Whether all of its disks are cordoned, which leaves no room.
+    is_cordoned: bool,
 }
 
 /// See the module. The default has room for everything.
@@ -34,7 +36,8 @@ impl Rooms {
         let room = |(id, disks): (&i32, &Disks)| {
             let rooms = || disks.dirs.iter().map(room_bytes);
             let left_bytes = rooms().map(i128::from).sum();
-            (*id, Room { left_bytes, largest_bytes: rooms().max().unwrap_or(0) })
+            let is_cordoned = disks.dirs.iter().all(|it| it.is_cordoned);
+            (*id, Room { left_bytes, largest_bytes: rooms().max().unwrap_or(0), is_cordoned })
         };
         let mut brokers: BTreeMap<_, _> = disks.iter().map(room).collect();
         let sizes = sizes_on(disks);
@@ -57,6 +60,10 @@ impl Rooms {
     /// `None` if the broker has the replica.
     fn need(&self, id: &Partition, broker: i32) -> Option<u64> {
         self.partitions.get(id).filter(|it| !it.1.contains(&broker)).map(|it| it.0)
+    }
+
+    fn is_cordoned(&self, broker: i32) -> bool {
+        self.brokers.get(&broker).is_some_and(|it| it.is_cordoned)
     }
 
     /// Whether the plan may give `broker` a replica of the partition.
@@ -87,7 +94,13 @@ impl Rooms {
     pub fn check(&self, wanted: &Assignment) -> Outcome {
         let mut rooms = self.clone();
         for (id, broker) in wanted.iter().flat_map(|(id, to)| to.iter().map(move |it| (id, *it))) {
-            if !rooms.fits(id, broker) {
+            if self.is_cordoned(broker) && !rooms.fits(id, broker) {
+                return Err(Failure::line(format!(
+                    "broker {broker} cannot take {}, because all of its log directories are in \
+                     cordoned.log.dirs; remove one from that setting, or use another broker",
+                    name(id)
+                )));
+            } else if !rooms.fits(id, broker) {
                 let bytes = HumanBytes(self.need(id, broker).unwrap_or(0));
                 return Err(Failure::line(format!(
                     "broker {broker} has too little free space for {} ({bytes}), because moves \
@@ -104,7 +117,8 @@ impl Rooms {
     /// Whether one of `partitions` that `wanted` does not give to `broker` would not fit there.
     pub fn limits(&self, wanted: &Assignment, partitions: &[Partition], broker: i32) -> bool {
         let is_there = |id: &Partition| wanted.get(id).is_some_and(|it| it.contains(&broker));
-        partitions.iter().any(|id| !is_there(id) && !self.fits(id, broker))
+        !self.is_cordoned(broker)
+            && partitions.iter().any(|id| !is_there(id) && !self.fits(id, broker))
     }
 }
 
@@ -112,7 +126,11 @@ impl Rooms {
 impl Rooms {
     /// Each replica that is not in `present` needs one byte.
     pub fn of_bytes(brokers: &[(i32, u64)], present: &Assignment) -> Self {
-        let room = |bytes: u64| Room { left_bytes: bytes.into(), largest_bytes: bytes };
+        let room = |bytes: u64| Room {
+            left_bytes: bytes.into(),
+            largest_bytes: bytes,
+            is_cordoned: false,
+        };
         Self {
             brokers: brokers.iter().map(|(id, bytes)| (*id, room(*bytes))).collect(),
             partitions: present.iter().map(|(id, it)| (id.clone(), (1, it.clone()))).collect(),

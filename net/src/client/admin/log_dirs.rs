@@ -1,8 +1,10 @@
 //! What lies where on the brokers' disks (KIP-113), and how much room there is (KIP-827).
 
+use std::path::Path;
+
 use millrace_engine::types::{LimitUse, LogFault, SetAsideUsage, StalledQueue, TierStatus};
 
-use super::{Admin, checked, missing, records::leader_of};
+use super::{Admin, Resource, checked, missing, records::leader_of};
 use crate::{
     client::error::{ClientError, Result},
     wire::typed::{
@@ -18,6 +20,8 @@ use crate::{
     wire::{clocks, limit_use, log_faults, queues, set_aside, slow_disks, tier_status},
 };
 
+const CORDONED: &str = "cordoned.log.dirs";
+
 /// One directory of a broker's `log.dirs`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogDir {
@@ -29,6 +33,8 @@ pub struct LogDir {
     pub total_bytes: Option<i64>,
     /// The free space in bytes, if the broker reports it.
     pub usable_bytes: Option<i64>,
+    /// Whether it is in `cordoned.log.dirs`. Only [`Admin::find_cordoned`] sets this.
+    pub is_cordoned: bool,
     /// The logs in it.
     pub logs: Vec<LogSize>,
 }
@@ -62,6 +68,24 @@ impl Admin {
             checked(response.error_code, None)?;
             Ok(response.results.into_iter().map(log_dir).collect())
         })
+    }
+
+    /// Marks those of the broker's `dirs` that get no new partitions (KIP-1066).
+    ///
+    /// # Errors
+    /// As [`Admin::describe_configs`].
+    pub fn find_cordoned(&mut self, node_id: i32, dirs: &mut [LogDir]) -> Result<()> {
+        let settings = self.describe_configs(&Resource::Broker(node_id), Some(&[CORDONED]))?;
+        let value = settings.into_iter().find(|it| it.name == CORDONED).and_then(|it| it.value);
+        let entries = value.iter().flat_map(|it| it.split(',')).map(str::trim);
+        for entry in entries.filter(|it| !it.is_empty()) {
+            // An entry may be relative to the broker's working directory.
+            let end = entry.trim_start_matches("./");
+            for dir in &mut *dirs {
+                dir.is_cordoned |= entry == "*" || Path::new(&dir.path).ends_with(end);
+            }
+        }
+        Ok(())
     }
 
     /// What the broker `node_id` has set aside, with the path of each log directory. It is empty
@@ -232,6 +256,7 @@ fn log_dir(answer: DescribeLogDirsResult) -> LogDir {
         failure: checked(answer.error_code, None).err(),
         total_bytes: told(answer.total_bytes),
         usable_bytes: told(answer.usable_bytes),
+        is_cordoned: false,
         logs: answer.topics.iter().flat_map(logs).collect(),
     }
 }

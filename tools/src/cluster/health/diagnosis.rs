@@ -414,7 +414,8 @@ mod tests {
         let check = |free_mib: i64, total_mib: i64, failure| {
             let (usable_bytes, total_bytes) = (Some(free_mib << 20), Some(total_mib << 20));
             let (path, logs, mut found) = ("/d".to_owned(), Vec::new(), Diagnosis::default());
-            found.check_log_dir(1, &LogDir { path, failure, total_bytes, usable_bytes, logs });
+            let dir = LogDir { path, failure, total_bytes, usable_bytes, is_cordoned: false, logs };
+            found.check_log_dir(1, &dir);
             (found.problems.first().map(|it| it.kind), found.notes.len())
         };
         assert_eq!(check(50, 100, None), (None, 0));
