@@ -7,9 +7,10 @@ use std::{
     thread,
 };
 
-use millrace_net::wire::ApiId;
+use millrace_net::wire::{ApiId, ErrorCode};
 use millrace_tests::{
     broker::{Broker, Options},
+    cluster::eventually,
     command::done,
     wire::Connection,
 };
@@ -36,14 +37,7 @@ impl Site {
         let options = options.with_shards(1).with("offsets.topic.num.partitions", "1");
         let options = options.with("authorizer.class.name", authorizer);
         let broker = Broker::start(options.with("super.users", "User:ANONYMOUS"));
-        let trap = Arc::new(Mutex::new(None));
-        let (upstream, shared) = (broker.address(), trap.clone());
-        thread::spawn(move || {
-            for client in listener.incoming().flatten() {
-                let trap = shared.clone();
-                thread::spawn(move || relay(client, upstream, &trap));
-            }
-        });
+        let trap = start_proxy(listener, broker.address());
         Self { broker, server: address.to_string(), trap }
     }
 
@@ -61,13 +55,32 @@ impl Site {
     }
 }
 
+fn start_proxy(listener: TcpListener, upstream: SocketAddr) -> Arc<Mutex<Option<Trap>>> {
+    let trap = Arc::new(Mutex::new(None));
+    let shared = trap.clone();
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let trap = shared.clone();
+            thread::spawn(move || relay(client, upstream, &trap));
+        }
+    });
+    trap
+}
+
+/// It gives a topic named `stale` the error of a broker whose metadata is stale.
 fn relay(mut client: TcpStream, to: SocketAddr, trap: &Mutex<Option<Trap>>) -> io::Result<()> {
     let mut broker = TcpStream::connect(to)?;
     loop {
         let request = read_frame(&mut client)?;
         broker.write_all(&request)?;
-        let response = read_frame(&mut broker)?;
+        let mut response = read_frame(&mut broker)?;
         let api = ApiId::from_i16(i16::from_be_bytes([request[4], request[5]]));
+        if api == Some(ApiId::Metadata)
+            && let Some(at) = response.windows(8).position(|it| it == b"\0\0\x06stale")
+        {
+            response[at..at + 2]
+                .copy_from_slice(&ErrorCode::LeaderNotAvailable.code().to_be_bytes());
+        }
         let sprung = trap.lock().expect("no panic").take_if(|it| Some(it.0) == api);
         if sprung.is_some_and(|(_, delivers)| !delivers()) {
             return Ok(());
@@ -151,4 +164,18 @@ fn a_consumer_does_not_take_a_silent_leader_for_the_end() {
     assert!(silent.code == Some(1) && silent.said.ends_with("missing: t-0\n"), "{silent:?}");
     // A leader that is only slower than the limit is waited for.
     assert_eq!(site.done(consume), "a\nb\n");
+}
+
+#[test]
+fn no_plan_is_made_from_stale_metadata() {
+    let site = Site::start();
+    site.done("topics create stale");
+    for command in ["balance", "drain --broker 1", "decommission --broker 1"] {
+        eventually("the broker responds in time", || {
+            let it = ended(&site.server, &format!("cluster {command} --dry-run --timeout-ms 1s"));
+            assert_eq!(it.code, Some(1), "{command}: {it:?}");
+            it.said.contains("topic stale").then_some(())
+        });
+    }
+    assert!(ended(&site.server, "cluster status").printed.contains(&site.server));
 }

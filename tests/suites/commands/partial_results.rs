@@ -279,3 +279,29 @@ fn a_command_that_has_done_only_a_part_says_so() {
         Some(1)
     );
 }
+
+/// Everything is allowed, unless an ACL is about it.
+const OPEN_AUTHORIZER: [(&str, &str); 2] = [
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    ("allow.everyone.if.no.acl.found", "true"),
+];
+
+#[test]
+fn no_command_acts_as_if_what_it_may_not_see_were_absent() {
+    let mut cluster = Cluster::start_steady(&[&SINGLE_COORDINATORS[..], &OPEN_AUTHORIZER].concat());
+    cluster.create_topic("hidden", &[&[3]], &[]);
+    cluster.create_topic("open", &[&[1]], &[]);
+    let server = cluster.bootstrap();
+    let hide = "acls add --allow-principal User:other --operation All --topic hidden";
+    assert_eq!(ended(&server, hide).code, Some(0));
+    cluster.agree("the ACL holds", |it| partitions_at(it, "hidden").len(), |it| *it == 0);
+    let advice = "Describe on all topics";
+    check(
+        &server,
+        &[
+            ("cluster decommission --broker 3".into(), 1, &[], advice),
+            ("cluster balance".into(), 1, &[], advice),
+            ("cluster balance --topic open --dry-run".into(), 0, &["Plan"], ""),
+        ],
+    );
+}

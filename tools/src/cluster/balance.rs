@@ -64,6 +64,9 @@ impl Balance {
         let mut admin = self.moving.administration.connect()?;
         let layout = self.begin(&mut admin)?;
         let disks = layout.disks(&mut admin)?;
+        if self.topic.is_empty() {
+            layout.check_visible(&mut admin, &disks)?;
+        }
         let sizes = sizes_on(&disks);
         let rooms = Rooms::new(&layout, &disks);
         let chosen: Vec<_> =

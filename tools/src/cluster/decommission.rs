@@ -97,6 +97,7 @@ impl Decommission {
         }
         let shards = ShardMap::read(admin, layout)?;
         let disks = layout.disks(admin)?;
+        layout.check_visible(admin, &disks)?;
         let rooms = Rooms::new(layout, &disks);
         let mut planner = Planner::new(usable, &shards, present.clone()).within(&rooms);
         present.keys().for_each(|partition| planner.evict(partition, id));

@@ -14,8 +14,9 @@ use millrace_engine::{
     types::{TopicId, lean::LeanCollect},
 };
 use millrace_net::client::{
-    admin::{Admin, AlterOp, ClusterDescription, ConfigEntry, Reassignments, Resource},
+    admin::{Admin, AlterOp, ClusterDescription, ConfigEntry, LogDir, Reassignments, Resource},
     cluster::{Broker, Cluster, PartitionInfo},
+    error::ClientError,
 };
 
 use super::disks::Disks;
@@ -23,6 +24,9 @@ use crate::failure::{Failure, Outcome};
 
 /// How often a command that waits reads the cluster again.
 pub const POLL: Duration = Duration::from_millis(200);
+
+/// The most topics without metadata that are asked for by name.
+const HIDDEN_READ_MAX: usize = 200;
 
 /// A topic and the index of a partition.
 pub type Partition = (Arc<str>, i32);
@@ -52,12 +56,18 @@ pub struct Layout {
 }
 
 impl Layout {
+    /// Fails unless the partitions of all listed topics are known.
     pub fn read(admin: &mut Admin) -> Outcome<Self> {
-        let (cluster, fenced) = (admin.describe_cluster()?, admin.fenced_brokers()?);
-        let settings = admin.describe_configs(&Resource::AllBrokers, None)?;
-        let layout = Self::new(cluster, fenced, &settings);
+        let layout = Self::read_brokers(admin)?;
         let (metadata, moving) = admin.placement()?;
         Ok(layout.with_partitions(moving, metadata))
+    }
+
+    /// The brokers, without partitions.
+    pub fn read_brokers(admin: &mut Admin) -> Outcome<Self> {
+        let (cluster, fenced) = (admin.describe_cluster()?, admin.fenced_brokers()?);
+        let settings = admin.describe_configs(&Resource::AllBrokers, None)?;
+        Ok(Self::new(cluster, fenced, &settings))
     }
 
     /// The brokers, without partitions. `settings` are the cluster-wide defaults.
@@ -175,6 +185,30 @@ impl Layout {
             Some(topic) => Err(Failure::line(format!("topic {topic} does not exist"))),
             None => Ok(()),
         }
+    }
+
+    /// The refusal for a topic that is stored in `dirs`, and that the metadata hides from this user.
+    pub fn hidden_topic<'a>(
+        &self,
+        admin: &mut Admin,
+        dirs: impl Iterator<Item = &'a LogDir>,
+    ) -> Option<ClientError> {
+        let names = dirs.flat_map(|it| &it.logs).map(|log| log.topic.as_str());
+        let names: BTreeSet<_> = names.filter(|it| !self.topic_ids.contains_key(*it)).collect();
+        // The others were created or deleted in between.
+        let names: Vec<_> = names.into_iter().take(HIDDEN_READ_MAX).collect();
+        if names.is_empty() {
+            return None;
+        }
+        let topics = admin.metadata(Some(&names)).ok()?.topics;
+        topics.values().filter_map(|it| it.failure()).find(ClientError::is_authorization_failure)
+    }
+
+    /// Fails if a plan for all topics would leave out one on `disks`.
+    pub fn check_visible(&self, admin: &mut Admin, disks: &BTreeMap<i32, Disks>) -> Outcome {
+        let hidden = self.hidden_topic(admin, disks.values().flat_map(|it| &it.dirs));
+        let advice = "its replicas would not move, so give this user Describe on all topics";
+        hidden.map_or(Ok(()), |error| Err(Failure::line(format!("{error}; {advice}"))))
     }
 
     /// The log directories of the online brokers.

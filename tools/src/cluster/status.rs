@@ -48,7 +48,9 @@ struct Row {
 }
 
 pub fn run(query: &Query) -> Outcome {
-    let layout = Layout::read(&mut query.administration.connect()?)?;
+    let mut admin = query.administration.connect()?;
+    let layout = Layout::read_brokers(&mut admin)?;
+    let layout = layout.with_partitions(admin.reassignments()?, admin.metadata(None)?);
     // Without a quorum a dead broker stays listed, and the status is needed most.
     let mut impatient = query.administration.connect_briefly()?;
     let quorum = impatient.describe_quorum_without_leader();

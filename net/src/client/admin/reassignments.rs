@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use super::{Admin, checked, settled};
 use crate::{
     client::{
-        cluster::{Cluster, PartitionInfo},
+        cluster::{Cluster, PartitionInfo, TopicInfo},
         error::{ClientError, Result},
         links::{Links, metadata_request},
     },
@@ -57,7 +57,7 @@ impl Admin {
     /// new ones together. Two separate calls cannot promise that.
     ///
     /// # Errors
-    /// As [`Admin::reassignments`].
+    /// As [`Admin::reassignments`], and if the partitions of a topic stay unknown.
     pub fn placement(&mut self) -> Result<(Cluster, Reassignments)> {
         let request = self.list_request();
         self.call(|links, deadline| {
@@ -140,7 +140,10 @@ fn read_placement(
     let metadata = |links: &mut Links| -> Result<Cluster> {
         let response = links.call_node(node, &metadata_request(None, false), deadline)?;
         checked(response.error_code, None)?;
-        Ok(Cluster::of(response, Instant::now()))
+        let cluster = Cluster::of(response, Instant::now());
+        // A broker with stale metadata names its topics without their partitions.
+        let failure = cluster.topics.values().find_map(TopicInfo::failure);
+        failure.map_or(Ok(cluster), Err)
     };
     let mut cluster = metadata(links)?;
     let mut moving = Reassignments::new();

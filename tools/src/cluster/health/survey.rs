@@ -90,7 +90,8 @@ impl Surveyor {
             .with_partitions(moving.unwrap_or_default(), metadata);
         let in_sync_min = in_sync_min(&mut admin, &layout);
         let brokers = self.ask_brokers(&layout)?;
-        gaps.extend(hidden_topic(&mut admin, &layout, &brokers));
+        let dirs = brokers.values().flatten().flat_map(|it| &it.log_dirs);
+        gaps.extend(layout.hidden_topic(&mut admin, dirs));
         Ok(Survey { brokers, layout, quorum, in_sync_min, leaderless, gaps })
     }
 
@@ -151,26 +152,6 @@ fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
     // They only lead to notes, and hosted services may refuse to show them.
     let settings = admin.describe_configs(&Resource::Broker(id), None).unwrap_or_default();
     Ok(Disks { clocks, settings, log_dirs, slow_dirs, faults, set_aside, bucket, stalls, limits })
-}
-
-/// The refusal for a topic that the brokers store, and that the metadata hides from this user.
-fn hidden_topic(
-    admin: &mut Admin,
-    layout: &Layout,
-    brokers: &BTreeMap<i32, Result<Disks>>,
-) -> Option<ClientError> {
-    let logs = brokers.values().flatten().flat_map(|it| &it.log_dirs).flat_map(|it| &it.logs);
-    let mut names: BTreeSet<_> = logs.map(|log| log.topic.as_str()).collect();
-    for (topic, _) in layout.partitions.keys() {
-        names.remove(&**topic);
-    }
-    // The others were created or deleted in between.
-    let names: Vec<_> = names.into_iter().take(TOPICS_READ_MAX).collect();
-    if names.is_empty() {
-        return None;
-    }
-    let topics = admin.metadata(Some(&names)).ok()?.topics;
-    topics.values().filter_map(|it| it.failure()).find(ClientError::is_authorization_failure)
 }
 
 /// A cluster that does not describe its quorum is taken to have a controller.
