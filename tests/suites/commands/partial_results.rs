@@ -292,16 +292,23 @@ fn no_command_acts_as_if_what_it_may_not_see_were_absent() {
     cluster.create_topic("hidden", &[&[3]], &[]);
     cluster.create_topic("open", &[&[1]], &[]);
     let server = cluster.bootstrap();
-    let hide = "acls add --allow-principal User:other --operation All --topic hidden";
-    assert_eq!(ended(&server, hide).code, Some(0));
+    let _producer = open_transaction(&mut cluster);
+    for resource in ["--transactional-id *", "--topic hidden"] {
+        let hide = format!("acls add --allow-principal User:other --operation All {resource}");
+        assert_eq!(ended(&server, &hide).code, Some(0));
+    }
     cluster.agree("the ACL holds", |it| partitions_at(it, "hidden").len(), |it| *it == 0);
     let advice = "Describe on all topics";
+    let abort = "transactions abort --topic open --partition 0 --start-offset 0";
+    let find = "transactions find-hanging --topic open --max-transaction-timeout 0";
     check(
         &server,
         &[
             ("cluster decommission --broker 3".into(), 1, &[], advice),
             ("cluster balance".into(), 1, &[], advice),
             ("cluster balance --topic open --dry-run".into(), 0, &["Plan"], ""),
+            (find.into(), 1, &[], "hidden from this user"),
+            (abort.into(), 1, &[], "hidden from this user"),
         ],
     );
 }

@@ -120,9 +120,14 @@ pub fn coordinated(
 ) -> Outcome<Option<TransactionDescription>> {
     let mut filter = TransactionFilter::default();
     filter.producer_ids = vec![producer_id];
-    let listed = admin.list_transactions(&filter).map_err(|error| {
-        error.during(&format!("cannot tell whether the transaction in {topic}-{partition} hangs"))
-    })?;
+    let doubt = format!("cannot tell whether the transaction in {topic}-{partition} hangs");
+    let listed = admin.list_transactions(&filter).map_err(|error| error.during(&doubt))?;
+    if listed.is_empty() && !admin.may_describe_any_transaction()? {
+        return Err(Failure::line(format!(
+            "{doubt}: its transactional ID may be hidden from this user; allow Describe on the \
+             transactional ID *"
+        )));
+    }
     for listing in listed {
         match admin.describe_transaction(&listing.transactional_id) {
             Ok(found) if found.partitions.contains(&(topic.into(), partition)) => {

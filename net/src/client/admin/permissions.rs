@@ -7,7 +7,13 @@ use millrace_engine::types::lean::LeanCollect;
 use super::{Admin, Operation, checked, missing};
 use crate::{
     client::{error::Result, links::metadata_request},
-    wire::{ApiId, ErrorCode, typed::describe_groups::DescribeGroupsRequest},
+    wire::{
+        ApiId, ErrorCode,
+        typed::{
+            describe_groups::DescribeGroupsRequest,
+            describe_transactions::DescribeTransactionsRequest,
+        },
+    },
 };
 
 /// The versions of Metadata that report the operations on the cluster and on topics.
@@ -30,6 +36,21 @@ impl Permissions {
 }
 
 impl Admin {
+    /// Whether the caller may describe transactional IDs in general. The ACLs of single IDs may
+    /// still forbid it.
+    ///
+    /// # Errors
+    /// If no broker responds.
+    pub fn may_describe_any_transaction(&mut self) -> Result<bool> {
+        let mut request = DescribeTransactionsRequest::default();
+        request.transactional_ids = vec!["*".into()];
+        // Any broker checks the permission before it looks for the coordinator.
+        let response = self.call(|links, deadline| links.call_any(&request, deadline))?;
+        let state = response.transaction_states.first();
+        let code = state.ok_or_else(|| missing("the transactional ID"))?.error_code;
+        Ok(code != ErrorCode::TransactionalIdAuthorizationFailed.code())
+    }
+
     /// Returns the permissions on the cluster and on each of `topics`. Nothing is known of a broker
     /// older than 2.3. A topic need not exist.
     ///
