@@ -1,6 +1,7 @@
 //! Commands whose response is lost or late, while other clients go on.
 
 use std::{
+    fs,
     io::{self, Read, Write},
     net::{SocketAddr, TcpListener, TcpStream},
     sync::{Arc, Mutex, mpsc},
@@ -9,9 +10,11 @@ use std::{
 
 use millrace_net::wire::{ApiId, ErrorCode};
 use millrace_tests::{
-    broker::{Broker, Options},
-    cluster::eventually,
+    broker::{Broker, Options, fresh_folder},
+    cluster::{Cluster, eventually},
+    cluster_admin::STEADY,
     command::done,
+    kernel::Signal,
     wire::Connection,
 };
 
@@ -178,4 +181,29 @@ fn no_plan_is_made_from_stale_metadata() {
         });
     }
     assert!(ended(&site.server, "cluster status").printed.contains(&site.server));
+}
+
+#[test]
+fn a_repeated_cancellation_succeeds() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let server = listener.local_addr().expect("bound above").to_string();
+    let mut cluster = Cluster::configure(&["127.0.0.1"; 2], 1, &STEADY);
+    cluster.node(1).set("advertised.listeners", &format!("PLAINTEXT://{server}"));
+    let trap = start_proxy(listener, cluster.node(1).address());
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    cluster.create_topic("t", &[&[1]], &[]);
+    assert!(cluster.node(2).stop(Signal::Terminate).success());
+    cluster.wait_for_brokers();
+    assert_eq!(cluster.reassign("t", 0, Some(&[2])), ErrorCode::None);
+    let folder = fresh_folder("cancel");
+    let file = folder.path().join("plan.json");
+    let plan = r#"{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[2]}]}"#;
+    fs::write(&file, plan).expect("our own folder");
+    *trap.lock().expect("no panic") =
+        Some((ApiId::AlterPartitionReassignments, Box::new(|| false)));
+    let line = format!("cluster reassign --cancel --reassignment-json-file {}", file.display());
+    let it = ended(&server, &line);
+    assert!(it.code == Some(0) && it.printed.contains("Successfully cancelled"), "{it:?}");
+    assert!(trap.lock().expect("no panic").is_none(), "a response was lost");
 }

@@ -9,7 +9,7 @@ use std::{
 
 use clap::{ArgGroup, Args};
 use millrace_engine::types::lean::LeanCollect;
-use millrace_net::client::admin::Admin;
+use millrace_net::client::admin::{Admin, Reassignment};
 
 use super::{
     disks::Disks,
@@ -271,8 +271,14 @@ impl Reassign {
         let Session { admin, layout, output } = session;
         let active: Vec<_> =
             file.assignment.keys().filter(|id| layout.moving.contains_key(*id)).collect();
-        let refused =
+        let mut refused =
             admin.reassign(&active.iter().map(|id| ((*id).clone(), None)).collect_map())?;
+        if !refused.is_empty() {
+            // A retry finds no move if its first attempt has cancelled it, or if it has completed.
+            let now = Layout::read(admin)?;
+            refused
+                .retain(|id, _| !layout.moving.get(id).is_some_and(|it| is_undone(&now, id, it)));
+        }
         if let Some(error) = refused.values().next() {
             let names = some_names(&refused.keys().collect::<Vec<_>>());
             return Err(Failure::line(format!(
@@ -291,6 +297,13 @@ impl Reassign {
         }
         if self.preserve_throttles { Ok(()) } else { session.clear_throttles(file) }
     }
+}
+
+/// Whether the partition has the replicas that it had before the move.
+fn is_undone(now: &Layout, id: &Partition, moving: &Reassignment) -> bool {
+    let old = BTreeSet::from_iter(moving.replicas.iter().filter(|it| !moving.adding.contains(it)));
+    !now.moving.contains_key(id)
+        && now.partitions.get(id).is_some_and(|it| BTreeSet::from_iter(&it.replicas) == old)
 }
 
 /// A broker that does not answer must not keep an operator from moving replicas off it.
