@@ -2,7 +2,10 @@
 
 use std::fs;
 
-use millrace_net::client::admin::{NewTopic, Resource};
+use millrace_net::{
+    client::admin::{NewTopic, Resource},
+    wire::ErrorCode,
+};
 use millrace_tests::{
     cluster::{Cluster, Node, eventually},
     cluster_admin::STEADY,
@@ -93,9 +96,21 @@ fn a_listed_voter_that_has_never_started_counts() {
 fn a_late_voter_that_is_only_a_controller_keeps_no_replica() {
     let mut cluster = two_of_three();
     done(cluster.node(1), "produce --topic orders", "early\n");
+    let moves = [("pair", &[1, 2][..], &[2, 3][..]), ("single", &[1], &[3])];
+    for (topic, from, to) in moves {
+        cluster.create_topic(topic, &[from], &[]);
+        assert_eq!(cluster.reassign(topic, 0, Some(to)), ErrorCode::None);
+    }
     make_only_controller(cluster.node(3));
     cluster.node(3).start();
     cluster.wait_for("orders", "it has two replicas", |it| it.replicas.len() == 2);
+    eventually("no move is left", || {
+        cluster.admin().reassignments().ok()?.is_empty().then_some(())
+    });
+    for (topic, from, _) in moves {
+        cluster.wait_for(topic, "node 3 has left", |it| !it.replicas.contains(&3));
+        assert_eq!(replicas(&mut cluster, topic), from);
+    }
     eventually("node 3 is no broker", || (described_default(&mut cluster, 1) == "2").then_some(()));
     done(cluster.node(1), "topics create --topic later", "");
     assert_eq!(replicas(&mut cluster, "later"), [1, 2]);

@@ -117,6 +117,10 @@ impl<'a> Decisions<'a> {
         for (id, _) in image.topics().flat_map(|topic| partitions_of(topic)) {
             let current = self.current(id).filter(|it| it.0.replicas.contains(&node));
             let Some((mut state, _)) = current else { continue };
+            // Without its target, a reassignment would end with fewer replicas, or never.
+            if state.is_reassigning() && !state.removing.contains(&node) {
+                state = reassignment::cancel(&state);
+            }
             for nodes in [&mut state.replicas, &mut state.adding, &mut state.removing] {
                 nodes.retain(|other| *other != node);
             }
