@@ -136,6 +136,12 @@ impl LocalMetadata {
         Ok(founding)
     }
 
+    /// [`Founding::Standalone`] if the directories were formatted so, also if they have topics.
+    #[must_use]
+    pub fn standalone_founding(&self) -> Option<Founding> {
+        decode(&self.read_file(FILE_NAME).ok()??).filter(|it| *it == Founding::Standalone)
+    }
+
     /// Removes the format flags of a node that has joined a cluster.
     pub fn forget_founding(&self) {
         // A file that stays has no effect, because the directories have been online.

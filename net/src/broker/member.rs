@@ -118,7 +118,9 @@ fn mode_of(
         Some(local) if local.is_member() || config.cluster.enable == Some(true) => Ok(Mode::Member),
         // They are only formatted, perhaps with other settings.
         Some(_) if founding.is_some() => Ok(config.mode(founding)),
-        Some(_) if config.mode(None) == Mode::Member => {
+        // A standalone voter runs alone if its controller listener is unusable. Its only bootstrap
+        // server is then no other controller, under whatever name.
+        Some(local) if config.mode(local.standalone_founding().as_ref()) == Mode::Member => {
             let text = format!(
                 "{} belongs to a single node, but the settings name other controllers; to grow it \
                  into a cluster, see docs/cluster.md; to join one, use empty log.dirs; to stay \

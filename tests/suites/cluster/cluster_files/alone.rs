@@ -7,7 +7,7 @@ use millrace_tests::{
     kernel::Signal,
 };
 
-use super::{BOOTSTRAP, VOTERS, assert_one_cluster, configure};
+use super::{BOOTSTRAP, VOTERS, assert_one_cluster, configure, format};
 
 fn with_zookeeper(name: &str, value: &str) -> Options {
     Options::default().with_shards(1).with("zookeeper.connect", "zookeeper:2181").with(name, value)
@@ -79,4 +79,20 @@ fn a_single_nodes_directory_does_not_ignore_other_voters() {
     // New directories, with both roles and another node as the only voter.
     cluster.node(3).set(VOTERS, other);
     assert_refuses(cluster.node(3), "node 3 must be listed");
+}
+
+#[test]
+fn a_standalone_voter_that_has_run_alone_restarts_with_the_same_settings() {
+    let mut cluster = configure(1, 1);
+    let node = cluster.node(1);
+    node.unset(VOTERS);
+    node.set(BOOTSTRAP, "kafka.invalid:9093");
+    node.set("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:SSL");
+    format(node, &["--standalone"]);
+    node.start();
+    assert!(node.latest_log().contains("no other node can join"), "{}", node.latest_log());
+    assert_one_cluster(&mut cluster, "kept", &[1]);
+    cluster.node(1).kill();
+    cluster.node(1).start();
+    assert_eq!(cluster.values("kept"), ["kept"]);
 }
