@@ -37,10 +37,10 @@ impl Mounted<'_> {
     /// Whether it shows what `outer` has at the same place. systemd makes such a mount for each
     /// path that a sandboxed service may write, whether or not a volume is there.
     fn repeats(&self, outer: &Self) -> bool {
-        let below = self.point.strip_prefix(&outer.point);
+        let below = || self.point.strip_prefix(&outer.point);
         self.file_system == outer.file_system
             && self.point != outer.point
-            && below.is_ok_and(|below| outer.root.join(below) == self.root)
+            && below().is_ok_and(|below| outer.root.join(below) == self.root)
     }
 }
 
