@@ -5,6 +5,7 @@ use std::{
     io::{BufRead, BufReader},
     process::Stdio,
     thread,
+    time::Duration,
 };
 
 use millrace_net::client::{
@@ -311,4 +312,27 @@ fn no_command_acts_as_if_what_it_may_not_see_were_absent() {
             (abort.into(), 1, &[], "hidden from this user"),
         ],
     );
+}
+
+#[test]
+fn a_slow_reader_does_not_use_up_the_idle_limit() {
+    let broker = Broker::start(Options::default().with_shards(1));
+    // Each record is larger than a pipe's buffer.
+    done(&broker, &["produce", "t"], &format!("{}\n", "x".repeat(100_000)).repeat(6));
+    let line = "consume t --from-beginning --timeout-ms 200 --consumer-property max.poll.records=1 \
+                --consumer-property default.api.timeout.ms=3000 -b";
+    eventually("all records are printed", || {
+        let mut command = millrace(binary());
+        command.args(line.split(' ')).arg(broker.bootstrap()).stdout(Stdio::piped());
+        kernel::end_with_parent(&mut command);
+        let mut consumer = command.spawn().expect("it runs");
+        let mut lines = BufReader::new(consumer.stdout.take().expect("piped above")).lines();
+        // Two pauses pass as those of a slow leader.
+        for pause_ms in [1_500, 1_500, 3_500] {
+            lines.next();
+            thread::sleep(Duration::from_millis(pause_ms));
+        }
+        let rest = lines.count();
+        (consumer.wait().expect("our own child").success() && rest == 3).then_some(())
+    });
 }

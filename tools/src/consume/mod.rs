@@ -267,6 +267,9 @@ impl Consume {
             }
             // The next poll may wait, and the reader of a pipe must not wait with it.
             output.bytes(&text).and_then(|()| output.flush())?;
+            if !text.is_empty() {
+                progress.note_output();
+            }
             progress.check_end_offsets(consumer)?;
             progress.note_step(began, wait);
             if stop.is_some() {

@@ -78,6 +78,11 @@ impl Progress {
         }
     }
 
+    /// The wait for a slow reader of the output is no time without records.
+    pub fn note_output(&mut self) {
+        self.last_record = Instant::now();
+    }
+
     /// Counts a record; whether it is to be printed.
     pub fn take(&mut self, record: &RecordView<'_>) -> bool {
         self.last_record = Instant::now();
