@@ -187,7 +187,7 @@ impl Layout {
         }
     }
 
-    /// The refusal for a topic that is stored in `dirs`, and that the metadata hides from this user.
+    /// The refusal for a topic in `dirs` that the metadata hides from this user.
     pub fn hidden_topic<'a>(
         &self,
         admin: &mut Admin,
