@@ -313,3 +313,25 @@ fn a_single_node_that_starts_with_its_clock_ahead_expires_nothing_until_the_grac
         single.admin().group_offsets("billing").ok()?.is_empty().then_some(())
     });
 }
+
+#[test]
+fn new_records_are_compacted_on_time_during_the_grace_period() {
+    let eager = [("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")];
+    let waiting = [&eager[..], &[("min.compaction.lag.ms", "200")]].concat();
+    for settings in [&waiting[..], &[("max.compaction.lag.ms", "200")]] {
+        let mut single = configure_single();
+        single.node(1).start();
+        let settings = [settings, &[("cleanup.policy", "compact")]].concat();
+        single.create_topic("table", &[&[1]], &settings);
+        single.append("table", &RECORDS);
+        single.node(1).stop(Signal::Terminate);
+        // Without that file, the time of the partition's directory counts as that of the last run.
+        let dir = single.node(1).data_dir().to_owned();
+        let _may_not_exist = std::fs::remove_file(dir.join("millrace.clock"));
+        let earlier = SystemTime::now() - Duration::from_hours(30 * 24);
+        File::open(dir.join("table-0")).and_then(|it| it.set_modified(earlier)).expect("our own");
+        single.node(1).start();
+        wait_for_compaction(&mut single);
+        assert!(single.node(1).latest_log().contains(GRACE));
+    }
+}

@@ -93,12 +93,13 @@ impl<E: Env> Shared<E> {
 /// active segment that has waited for longer than `max.compaction.lag.ms`.
 pub(super) fn dirty_ratio<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Option<DirtyRatio> {
     shared.check_may_compact().ok()?;
-    if roll_when_overdue(shared, now_ms) {
+    let jump = shared.volume.clock_jump();
+    if roll_when_overdue(shared, now_ms + jump.ahead_ms()) {
         flush::request(shared);
     }
     seal::start(shared);
     let state = shared.state.borrow();
-    let range = plan::cleanable_range(&state, now_ms);
+    let range = plan::cleanable_range(&state, now_ms, jump);
     let now_ns = shared.env.monotonic_ns();
     let is_ready = state.tasks.cleaner.is_ready(&range, now_ns);
     if !is_ready || state.status.is_corrupt() || range.dirty_bytes == 0 {

@@ -44,7 +44,8 @@ pub(super) async fn run<E: Env>(
     let throttler =
         Throttler::new(shared.volume.rate_limit(Traffic::Compaction), limits.bytes_per_second);
     let mut pass = Pass { shared, current_limits, throttler, unmarked: Unmarked::new() };
-    let range = plan::cleanable_range(&shared.state.borrow(), shared.volume.guarded_wall_ms());
+    let now_ms = shared.volume.guarded_wall_ms();
+    let range = plan::cleanable_range(&shared.state.borrow(), now_ms, shared.volume.clock_jump());
     if range.dirty_bytes == 0 {
         return Ok(false);
     }

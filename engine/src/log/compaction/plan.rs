@@ -9,7 +9,10 @@ use crate::{
     limits::OVERDUE_SEGMENT_MS,
     log::{
         settings::Settings,
-        state::{FileOf, State, segment::Segment, tasks::cleaner::CleanableRange},
+        state::{
+            FileOf, State, segment::Segment, tasks::cleaner::CleanableRange,
+            volume::clock_guard::ClockJump,
+        },
     },
     types::Offset,
 };
@@ -47,8 +50,13 @@ impl InputSegment {
     }
 }
 
-/// What of the log can be compacted at wall time `now_ms`.
-pub(super) fn cleanable_range<E: Env>(state: &State<E>, now_ms: i64) -> CleanableRange {
+/// What of the log can be compacted at wall time `now_ms`, which leaves out `jump`. The jump counts
+/// for `max.compaction.lag.ms`, because that setting protects no record.
+pub(super) fn cleanable_range<E: Env>(
+    state: &State<E>,
+    now_ms: i64,
+    jump: ClockJump,
+) -> CleanableRange {
     let front = state.segments.front().expect("a log has a segment").base;
     let first_dirty = state.tasks.cleaner.first_dirty().max(front).max(state.offsets.log_start());
     let mut range =
@@ -57,13 +65,13 @@ pub(super) fn cleanable_range<E: Env>(state: &State<E>, now_ms: i64) -> Cleanabl
     for (segment, next) in state.segments.iter().zip(state.segments.iter().skip(1)) {
         let is_dirty = segment.end > first_dirty;
         let stable = segment.end <= state.offsets.last_stable_offset();
-        let waits = is_dirty && is_young(segment, next.begun_ms(), settings, now_ms);
+        let waits = is_dirty && is_young(segment, next.begun_ms(), settings, now_ms, jump);
         if !segment.is_sealed() || !stable || waits {
             break;
         }
         if is_dirty {
             range.dirty_bytes += segment.size;
-            range.overdue |= is_overdue(segment, settings, now_ms);
+            range.overdue |= is_overdue(segment, settings, now_ms + jump.ahead_ms());
         } else {
             range.clean_bytes += segment.size;
         }
@@ -79,7 +87,7 @@ pub(in crate::log) fn due_ms<E: Env>(state: &State<E>) -> i64 {
         return i64::MAX;
     }
     // The dirty ratio is highest once no segment is too young.
-    let range = cleanable_range(state, i64::MAX);
+    let range = cleanable_range(state, i64::MAX, ClockJump::default());
     assert!(range.end <= state.offsets.log_end(), "only records of the log are cleanable");
     if range.dirty_ratio() > state.settings.min_cleanable_dirty_ratio
         || state.first_unsealed().is_some()
@@ -100,10 +108,18 @@ fn moment(timestamp_ms: Option<i64>, known_ms: i64, now_ms: i64) -> i64 {
     timestamp_ms.filter(|ms| (0..=now_ms).contains(ms)).unwrap_or(known_ms)
 }
 
-fn is_young<F>(segment: &Segment<F>, complete_ms: i64, settings: &Settings, now_ms: i64) -> bool {
+fn is_young<F>(
+    segment: &Segment<F>,
+    complete_ms: i64,
+    settings: &Settings,
+    now_ms: i64,
+    jump: ClockJump,
+) -> bool {
     let newest_ms = moment(Some(segment.max_timestamp_ms()), complete_ms, now_ms);
     let lag_ms = settings.min_compaction_lag_ms;
-    lag_ms > 0 && newest_ms > now_ms.saturating_sub(lag_ms)
+    let (cutoff_ms, accepted_ms) = (now_ms.saturating_sub(lag_ms), jump.accepted_ms(lag_ms));
+    let has_aged_since_jump = accepted_ms > 0 && complete_ms <= cutoff_ms + accepted_ms;
+    lag_ms > 0 && newest_ms > cutoff_ms && !has_aged_since_jump
 }
 
 fn is_overdue<F>(segment: &Segment<F>, settings: &Settings, now_ms: i64) -> bool {
