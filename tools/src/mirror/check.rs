@@ -466,6 +466,7 @@ impl Report {
         (names, partitions, scope): (&[&str], &Partitions, &Scope),
         is_return: bool,
     ) -> Result<()> {
+        offsets::require_coordinators(source)?;
         let listed = source.survey_groups(false)?;
         let hidden = listed
             .iter()

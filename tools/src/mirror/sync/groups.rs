@@ -69,7 +69,6 @@ pub fn copy(
     (partitions, named): (&Partitions, &[String]),
     (withheld, missed): (&mut Vec<String>, &mut Vec<String>),
 ) -> Result<()> {
-    missed.extend(offsets::unlisted(source)?);
     let read_at = Instant::now();
     let noted = (mirrors, notes.as_deref_mut());
     let Survey { theirs, ours, partitions } =

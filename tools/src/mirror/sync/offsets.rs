@@ -31,8 +31,7 @@ pub type Known = BTreeMap<String, GroupKind>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
     Offsets,
-    /// Also which groups read the partitions, or have a transaction with their offsets. It fails
-    /// unless all groups have a coordinator.
+    /// Also which groups read the partitions, or have a transaction with their offsets.
     Readers,
 }
 
@@ -43,17 +42,19 @@ pub fn known(named: &[String], groups: &Groups) -> Known {
     named.chain(seen.map(|(id, it)| (id.clone(), it.kind))).collect_map()
 }
 
-/// Why the list of a cluster's groups is incomplete, if some have no coordinator. A user who may
-/// not describe the topic of the offsets cannot tell.
-pub fn unlisted(admin: &mut Admin) -> Result<Option<String>> {
+/// Fails at once if some groups have no coordinator. A listing would first wait for its timeout,
+/// and hold up the rest of a pass.
+pub fn require_coordinators(admin: &mut Admin) -> Result<()> {
     const TOPIC: &str = "__consumer_offsets";
     // Kafka before 2.8 creates the topic if it is asked for by name.
     let cluster = admin.fresh_metadata(None)?;
     let what = "some groups cannot be read until these partitions have a leader";
-    Ok(none_of(what, leaderless(&cluster, &[TOPIC])).err())
+    none_of(what, leaderless(&cluster, &[TOPIC]))
+        .map_err(|it| ClientError::new(Kind::Unreachable, it))
 }
 
-/// The users' groups, with their offsets in `partitions` only.
+/// The users' groups, with their offsets in `partitions` only. It fails unless all groups have a
+/// coordinator.
 pub fn survey(
     admin: &mut Admin,
     partitions: &Partitions,
@@ -61,9 +62,7 @@ pub fn survey(
     depth: Depth,
 ) -> Result<Groups> {
     let (mut groups, is_stable) = (Groups::new(), depth == Depth::Readers);
-    if is_stable && let Some(line) = unlisted(admin)? {
-        return Err(ClientError::new(Kind::Unreachable, line));
-    }
+    require_coordinators(admin)?;
     for listing in admin.list_groups()? {
         let mut group = Group::new(listing.kind());
         group.has_members = !matches!(listing.state.as_str(), "Empty" | "Dead");
