@@ -112,11 +112,11 @@ fn the_cluster_and_its_start() {
         (
             "kafka-reassign-partitions --execute --reassignment-json-file f --throttle 9 \
              --replica-alter-log-dirs-throttle -1",
-            "cluster reassign --kafka-defaults --execute --reassignment-json-file=f --throttle=9",
+            "cluster reassign --execute --kafka-defaults --reassignment-json-file=f --throttle=9",
         ),
         (
             "kafka-reassign-partitions --generate --topics-to-move-json-file f --broker-list 1,2",
-            "cluster reassign --kafka-defaults --generate --topics-to-move-json-file=f \
+            "cluster reassign --generate --kafka-defaults --topics-to-move-json-file=f \
              --brokers=1,2",
         ),
         ("kafka-features describe", "cluster features"),
