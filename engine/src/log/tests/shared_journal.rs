@@ -76,6 +76,23 @@ impl Node {
         self.world.sim.settle();
     }
 
+    /// Keeps writes in flight, and stops at an acknowledgement, where a cut shows if it was early.
+    fn load_until_acknowledged(&self, random: &mut Random) {
+        let ends = || Vec::from_iter(self.logs.iter().map(|log| log.offsets().ack_end()));
+        let mut left = 1 + random.below(8);
+        for _ in 0..1_000 {
+            let before = ends();
+            if random.below(4) == 0 {
+                self.send(random.below(self.logs.len()), 10);
+            }
+            self.world.sim.run(1);
+            left -= usize::from(ends() != before);
+            if left == 0 {
+                return;
+            }
+        }
+    }
+
     fn has_reported_a_loss(&self) -> bool {
         let disk = self.world.sim.disk();
         self.world
@@ -123,6 +140,9 @@ fn cut_under_load(seed: u64) {
                 3..20 => node.send(random.below(node.logs.len()), random.pick(&[10, 900, 6_000])),
                 _ => _ = sim.run(random.below(12)),
             }
+        }
+        if life == 1 {
+            node.load_until_acknowledged(&mut random);
         }
         node = node.restart(seed + life, shards);
     }
