@@ -119,7 +119,7 @@ pub(in crate::handler) async fn list_groups(
     let image = broker.image();
     let response = |groups: Vec<ListedGroup>, count: usize, covered: Vec<i32>| {
         let is_asked = coverage::is_asked(&request.unknown_tagged_fields);
-        let tags = is_asked.then(|| coverage::encode(count, covered)).unwrap_or_default();
+        let tags = if is_asked { coverage::encode(count, covered) } else { Default::default() };
         filled!(ListGroupsResponse { groups: groups, unknown_tagged_fields: tags })
     };
     // No group was ever asked for.
