@@ -67,7 +67,7 @@ async fn replay(config: &BrokerConfig, directory: &Path, kept_power: Option<bool
     let disk = opened.map_err(|error| Error::from_io(&directory.display().to_string(), &error))?;
     if kept_power.is_none() {
         // A single node has no other copy of the records.
-        let what = "journal files that may hold acknowledged records";
+        let what = "journal files that may hold acknowledged records, or their ends";
         refuse_missing(config, directory, what, &missing_journals(&disk, directory).await?)?;
     }
     // A member cannot know here that the other replicas still have their logs.

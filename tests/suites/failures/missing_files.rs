@@ -165,6 +165,24 @@ fn a_startup_without_its_journals_is_refused() {
 }
 
 #[test]
+fn a_startup_with_a_truncated_journal_is_refused_until_it_is_whole() {
+    let (mut broker, value) = killed_with_journal();
+    let dir = broker.data_dir().to_owned();
+    let read = |path: PathBuf| (fs::read(&path).expect("our own file"), path);
+    let journals: Vec<_> = files(&dir, ".journal").into_iter().map(read).collect();
+    for length in [0, 100, 4_096, 100_001] {
+        journals.iter().for_each(|(bytes, path)| fs::write(path, &bytes[..length]).expect("cut"));
+        let options = Options { data_dir: Some(dir.clone()), ..Options::default() };
+        let said = Broker::try_start(options).expect_err("it is refused").stderr;
+        assert!(said.contains("or their ends; put them back"), "{length}: {said}");
+    }
+    journals.iter().for_each(|(bytes, path)| fs::write(path, bytes).expect("put back"));
+    broker.restart();
+    let served = connect(&broker).fetch("t", 0, 0).expect("served");
+    assert!(String::from_utf8_lossy(&served).contains(&value), "{}", broker.log());
+}
+
+#[test]
 fn a_log_that_is_put_back_gets_its_journaled_records() {
     for missing in ["t-0", "t-0/00000000000000000000.log"] {
         let (mut broker, value) = killed_with_journal();

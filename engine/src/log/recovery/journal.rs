@@ -136,15 +136,33 @@ async fn mark_missed<D: Disk>(disk: &D, directory: &Path, name: &str) -> io::Res
     disk.sync_dir(directory).await
 }
 
-/// The names of the fsynced journal files that `directory` should have, but lacks.
+/// The names of the fsynced journal files that `directory` should have, but lacks in whole or in
+/// part.
 ///
 /// # Errors
 /// The error of the disk.
 pub async fn missing_journals<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<String>> {
     let names = disk.list(directory).await.map_err(|error| failed(directory, &error))?;
-    let mut expected = expected_files(disk, directory, &names).await?;
-    expected.retain(|name, manifest| manifest.is_synced && !names.contains(name));
-    Ok(expected.into_keys().collect())
+    let mut missing = Vec::new();
+    for (name, manifest) in expected_files(disk, directory, &names).await? {
+        let path = directory.join(&name);
+        let is_whole = async || {
+            let file = disk.open(&path, OpenMode::Read).await?;
+            let header = file.read_at(0, HEADER_BYTES).await?.to_vec();
+            io::Result::Ok(file.length().await? >= full_length(&header, manifest))
+        };
+        if manifest.is_synced
+            && !(names.contains(&name) && is_whole().await.map_err(|it| failed(&path, &it))?)
+        {
+            missing.push(name);
+        }
+    }
+    Ok(missing)
+}
+
+/// The length of the journal file that starts with `header`. It may have grown since its manifest.
+fn full_length(header: &[u8], manifest: Manifest) -> u64 {
+    manifest.file_bytes.max(Header::file_bytes(header).unwrap_or(0))
 }
 
 /// The names of the partitions that have records in the journals of `directory`, but lack the end
@@ -353,9 +371,7 @@ impl Damage {
             let parts = file.split_at_checked(HEADER_BYTES);
             parts.is_some_and(|(header, records)| !is_zero(header) && !is_zero(records))
         };
-        let is_truncated = |manifest: Manifest| {
-            (file.len() as u64) < manifest.file_bytes.max(Header::file_bytes(file).unwrap_or(0))
-        };
+        let is_truncated = |manifest| (file.len() as u64) < full_length(file, manifest);
         let what = match header.map(|header| header.ending(file)) {
             _ if manifest.is_some_and(is_truncated) => "is truncated",
             None if manifest.is_some() || has_records() => "has no valid header",
