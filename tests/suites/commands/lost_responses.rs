@@ -160,7 +160,7 @@ fn a_consumer_does_not_take_a_silent_leader_for_the_end() {
     let site = Site::start();
     done(&site.broker, &["produce", "t"], "a\nb\n");
     let consume = "consume t --from-beginning --timeout-ms 1";
-    let (release, held) = mpsc::channel::<()>();
+    let (release, held) = mpsc::sync_channel::<()>(1);
     let line = format!("{consume} --consumer-property default.api.timeout.ms=4000");
     let silent = site.run(&line, ApiId::Fetch, move || held.recv().is_ok());
     drop(release);

@@ -168,7 +168,7 @@ impl Change {
                 matched.extend(admin.describe_acls(filter)?);
             }
             if admin.delete_acls(&filters)?.is_empty() && matched.is_empty() {
-                gaps.add(&resource, "no ACL matched; see `millrace acls list`");
+                gaps.add(resource, "no ACL matched; see `millrace acls list`");
             }
         }
         gaps.finish(Ok(()))
