@@ -3,7 +3,10 @@
 use std::fmt::Display;
 
 use millrace_engine::{notice, text::escape_controls};
-use millrace_net::client::{admin::Listing, cluster::TopicInfo};
+use millrace_net::client::{
+    admin::{Listing, Quorum},
+    cluster::TopicInfo,
+};
 
 use crate::failure::{Failure, Outcome};
 
@@ -29,6 +32,15 @@ impl Gaps {
     pub fn check_topic(&mut self, topic: &TopicInfo) {
         if let Some(error) = topic.failure() {
             self.add(format_args!("topic {}", topic.name), error);
+        }
+    }
+
+    /// Without a controller, dead brokers stay leaders in the metadata.
+    pub fn check_quorum(&mut self, quorum: &Quorum) {
+        if quorum.leader_id < 0 {
+            let cause = "there is no controller, so the metadata may be outdated; check that most \
+                         controllers are running and reachable";
+            self.add("the current state", cause);
         }
     }
 

@@ -6,8 +6,11 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
-use millrace_engine::text::FileKind;
-use millrace_net::client::admin::{ScramMechanism, UserCredential};
+use millrace_engine::{text::FileKind, types::lean::LeanSort};
+use millrace_net::client::{
+    admin::{ScramMechanism, UserCredential},
+    security::ClientSecurity,
+};
 
 use crate::{
     bootstrap::Administration,
@@ -32,7 +35,7 @@ pub enum Users {
     Set(Set),
     /// Delete a user's credentials and close its connections; its ACLs stay
     #[command(visible_alias = "remove")]
-    Delete(Credentials),
+    Delete(Delete),
 }
 
 /// Which users to list.
@@ -59,6 +62,16 @@ pub struct Credentials {
     /// SCRAM-SHA-256 or SCRAM-SHA-512 [default: both]
     #[arg(long, value_parser = mechanism)]
     mechanism: Option<ScramMechanism>,
+}
+
+/// Which credentials to delete.
+#[derive(Debug, Args)]
+pub struct Delete {
+    #[command(flatten)]
+    credentials: Credentials,
+    /// Also delete the credential that this command logs in with
+    #[arg(long)]
+    force: bool,
 }
 
 /// A new password.
@@ -89,7 +102,7 @@ impl Users {
         match self {
             Self::List(action) => action.run(),
             Self::Set(action) => action.run(),
-            Self::Delete(action) => action.delete(),
+            Self::Delete(action) => action.run(),
         }
     }
 }
@@ -121,15 +134,37 @@ impl Credentials {
     fn selects(&self, mechanism: ScramMechanism) -> bool {
         self.mechanism.is_none_or(|it| it == mechanism)
     }
+}
 
-    fn delete(&self) -> Outcome {
-        let (mut admin, user) = (self.administration.connect()?, &self.user);
+/// The SCRAM mechanism with which a client logs in, if it does so as `user`.
+fn login_of(security: &ClientSecurity, user: &str) -> Option<ScramMechanism> {
+    let mut exchange = security.sasl().ok()??;
+    let used = mechanism(exchange.mechanism()).ok()?;
+    // The first message names the user, as in RFC 5802. It is not sent.
+    let first = exchange.step(&[]).ok()??;
+    let name = format!("n={}", user.replace('=', "=3D").replace(',', "=2C"));
+    first.split(|byte| *byte == b',').any(|field| field == name.as_bytes()).then_some(used)
+}
+
+impl Delete {
+    fn run(&self) -> Outcome {
+        let Credentials { administration, user, mechanism } = &self.credentials;
+        let mut admin = administration.connect()?;
         let mut found = admin.describe_credentials(Some(user))?;
-        found.retain(|it| self.selects(it.mechanism));
+        found.retain(|it| self.credentials.selects(it.mechanism));
         if found.is_empty() {
-            let kind = self.mechanism.map_or("SCRAM", ScramMechanism::name);
+            let kind = mechanism.map_or("SCRAM", ScramMechanism::name);
             return Err(Failure::line(format!("user {user} has no {kind} credential")));
         }
+        let own = login_of(&administration.config()?.1, user);
+        if !self.force && found.iter().any(|it| Some(it.mechanism) == own) {
+            return Err(Failure::line(format!(
+                "this command logs in as user {user}, so deleting that credential can lock you \
+                 out; nothing was deleted; log in as another administrator, or pass --force"
+            )));
+        }
+        // The broker closes this connection when its own credential goes.
+        found.lean_sort_by_key(|it| Some(it.mechanism) == own);
         let mut output = Output::new();
         for it in found {
             admin.delete_credential(user, it.mechanism)?;

@@ -193,6 +193,22 @@ fn running_clients_fail_once_their_user_is_deleted() {
 }
 
 #[test]
+fn deleting_the_own_credential_needs_force() {
+    let listeners = Listeners::default();
+    let broker = listeners.start(&[]);
+    done(&broker, &words("users set --user alice2"), "secret");
+    let file = listeners.properties(&listeners.login("SASL_SSL", "SCRAM-SHA-256"));
+    let delete = |flags: &str| format!("users delete --user {flags} --command-config");
+    assert_refused("users delete --user alice", &file, "--force");
+    assert_refused("users delete --user alice --mechanism SCRAM-SHA-256", &file, "--force");
+    printed(&delete("alice2"), &file, "");
+    printed(&delete("alice --mechanism SCRAM-SHA-512"), &file, "");
+    done(&broker, &words("users set --user alice --mechanism SCRAM-SHA-512"), "secret");
+    printed(&delete("alice --force"), &file, "");
+    assert_eq!(done(&broker, &words("users list --json"), ""), "[]\n");
+}
+
+#[test]
 fn passwords_are_set_listed_and_deleted() {
     let listeners = Listeners::default();
     let broker = listeners.start(&[]);

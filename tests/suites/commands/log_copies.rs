@@ -111,6 +111,20 @@ fn killed() -> (Broker, TempDir) {
 }
 
 #[test]
+fn a_copy_of_partitions_alone_is_not_called_complete() {
+    const CAVEAT: &str = "Completeness was not checked";
+    let (_broker, folder) = killed();
+    let (node, copy) = (folder.path(), fresh_folder("copy"));
+    shell(node, &format!("cp -a */t-* '{}'", copy.path().display()));
+    for paths in [&[copy.path()][..], &[&copy.path().join("t-0")], &[node, copy.path()]] {
+        let verified = printed(&["verify"], paths);
+        assert!(verified.contains(CAVEAT) && !verified.contains("No damage."), "{verified}");
+        assert!(log(&["stats", "--json"], paths).2.contains(CAVEAT));
+    }
+    assert!(!log(&["stats"], &[node]).2.contains(CAVEAT));
+}
+
+#[test]
 fn the_tools_show_what_the_startup_of_a_killed_node_recovers() {
     let (mut broker, folder) = killed();
     let node = folder.path();
@@ -125,7 +139,8 @@ fn the_tools_show_what_the_startup_of_a_killed_node_recovers() {
         assert_eq!(ends(&[&node.join("b"), &node.join("a")]), expected);
         assert_eq!(ends(&[&partition])["t-0"], 25);
         assert_eq!(printed(&["verify"], &[node]), "No damage. Partitions: 5, records: 103.\n");
-        assert_eq!(printed(&["verify"], &[&partition]), "No damage. Partitions: 1, records: 25.\n");
+        let alone = printed(&["verify"], &[&partition]);
+        assert!(alone.starts_with("No damage in these files. Partitions: 1, records: 25.\n"));
         for text in [file, &segment, &partition].map(dumped) {
             assert!(text.matches("| offset: ").count() == 25 && text.contains("<0>"), "{text}");
         }

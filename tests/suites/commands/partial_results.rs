@@ -154,6 +154,9 @@ fn missing_coordinators_and_brokers_are_named(server: &str, near: &str, far: &st
             ("cluster features --json".into(), 1, &["\"id\":2"], broker),
             ("cluster api-versions".into(), 1, &["id: 2"], broker),
             ("cluster load".into(), 1, &["SHARD"], broker),
+            ("cluster load".into(), 1, &["SHARD"], "skipping broker 3: it is offline"),
+            ("configs describe --broker 3".into(), 1, &[], "broker 3 is offline"),
+            ("topics describe --unavailable-partitions".into(), 0, &["Topic: t"], ""),
             ("configs describe --entity-type brokers".into(), 1, &["broker 2"], broker),
         ],
     );
@@ -192,6 +195,47 @@ fn commands_name_what_a_stopped_node_takes_away() {
     let read = "consume open --from-beginning --isolation-level read_committed --max-messages 1";
     assert_eq!(ended(&server, &format!("{read} --timeout-ms 2m")).printed, "x\n");
     assert!(ended(&server, "groups list").printed.contains(&far));
+}
+
+#[test]
+fn metadata_without_a_controller_is_called_outdated() {
+    let mut cluster = Cluster::start_steady(&[]);
+    cluster.create_topic("t", &[&[1], &[2], &[3]], &[]);
+    let server = cluster.node(1).address().to_string();
+    for id in [2, 3] {
+        cluster.node(id).kill();
+    }
+    let cause = "there is no controller, so the metadata may be outdated";
+    eventually("node 1 misses the quorum", || {
+        ended(&server, "cluster status").said.contains(cause).then_some(())
+    });
+    check(
+        &server,
+        &[
+            ("cluster status".into(), 1, &["Controller:  none"], cause),
+            ("cluster status --json".into(), 1, &["\"controller\":null"], cause),
+            ("topics describe --unavailable-partitions".into(), 1, &[], cause),
+            ("topics describe t --json".into(), 1, &["\"topic\":\"t\""], cause),
+            ("kafka-topics --describe".into(), 0, &["Topic: t"], cause),
+        ],
+    );
+}
+
+#[test]
+fn refusals_name_their_cause() {
+    let broker = Broker::start(Options::default().with_shards(1));
+    for topic in ["_schemas", "c"] {
+        done(&broker, &["topics", "create", topic, "--config", "cleanup.policy=compact"], "");
+    }
+    let delete = "topics delete-records --before-offset -1 --topic";
+    check(
+        &broker.bootstrap(),
+        &[
+            (format!("{delete} _schemas"), 1, &[], "millrace.schemas.topic.protected=false"),
+            (format!("{delete} c"), 1, &[], "add delete to its cleanup.policy"),
+            ("produce c --timeout-ms 5".into(), 1, &[], "delivery.timeout.ms"),
+        ],
+    );
 }
 
 #[test]

@@ -75,7 +75,7 @@ impl Load {
         layout.nodes.retain(|id, _| self.broker.is_empty() || self.broker.contains(id));
         let mut gaps = Gaps::default();
         for (id, _) in layout.nodes.iter().filter(|it| !it.1.is_online && !it.1.is_decommissioned) {
-            gaps.add(format_args!("broker {id}"), format_args!("broker {id} is offline"));
+            gaps.add(format_args!("broker {id}"), "it is offline");
         }
         let mut brokers = Vec::new();
         for (id, mut shards) in read_loads(&mut admin, &layout)? {

@@ -57,6 +57,9 @@ pub fn run(query: &Query) -> Outcome {
     let protocol = impatient.protocol_level().ok().flatten().filter(|it| it.level > 0);
     let sizes = layout.sizes(&mut impatient);
     let mut gaps = Gaps::default();
+    if let Ok(quorum) = &quorum {
+        gaps.check_quorum(quorum);
+    }
     // A broker that gets no metadata names its topics without their partitions.
     for topic in
         layout.topic_ids.keys().filter(|it| !layout.partitions.contains_key(&((*it).clone(), 0)))

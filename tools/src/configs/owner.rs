@@ -4,7 +4,7 @@ use std::fmt;
 
 use millrace_net::client::admin::{Admin, AlterOp, ConfigEntry, ConfigSource, Resource};
 
-use crate::failure::Outcome;
+use crate::failure::{Failure, Outcome};
 
 /// The owner of settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +18,7 @@ pub enum Owner {
 impl Owner {
     /// All its settings.
     pub fn describe(&self, admin: &mut Admin) -> Outcome<Vec<ConfigEntry>> {
+        self.check_online(admin)?;
         let entries = match self {
             Self::Resource(resource) => admin.describe_configs(resource, None),
             Self::Subscription(name) => admin.describe_client_metrics(name),
@@ -27,11 +28,24 @@ impl Owner {
 
     /// Changes its settings.
     pub fn alter(&self, admin: &mut Admin, changes: &[AlterOp]) -> Outcome {
+        self.check_online(admin)?;
         let result = match self {
             Self::Resource(resource) => admin.alter_configs(resource, changes),
             Self::Subscription(name) => admin.alter_client_metrics(name, changes),
         };
         Ok(result.map_err(|error| error.during(&self.to_string()))?)
+    }
+
+    /// The metadata omits an offline broker, so the client would report that there is none.
+    fn check_online(&self, admin: &mut Admin) -> Outcome {
+        let Self::Resource(Resource::Broker(id) | Resource::BrokerLogger(id)) = self else {
+            return Ok(());
+        };
+        let (_, offline) = admin.online_and_fenced_brokers().unwrap_or_default();
+        if offline.iter().any(|it| it.node_id == *id) {
+            return Err(Failure::line(format!("broker {id} is offline; start it and try again")));
+        }
+        Ok(())
     }
 
     /// Whether a setting was changed on this owner, at run time.

@@ -177,7 +177,8 @@ fn verify(found: &Found) -> Outcome {
         records += seen.records;
     }
     replay.damage.iter().chain(&replay.remarks).try_for_each(&mut print)?;
-    let count = found.partitions.len();
+    let (count, caveat) = (found.partitions.len(), found.caveat());
+    let scope = if caveat.is_some() { " in these files" } else { "" };
     match node.damage.iter().chain(&node.absent).chain(&replay.damage).next() {
         _ if damaged > 0 => {
             Err(Failure::line(format!("{damaged} of {count} partitions are corrupt")))
@@ -186,8 +187,9 @@ fn verify(found: &Found) -> Outcome {
         None if torn > 0 || !replay.remarks.is_empty() => {
             print(&format!("Partitions as a crash leaves them: {torn} of {count}."))
         }
-        None => print(&format!("No damage. Partitions: {count}, records: {records}.")),
-    }
+        None => print(&format!("No damage{scope}. Partitions: {count}, records: {records}.")),
+    }?;
+    caveat.map_or(Ok(()), |line| print(&line.to_owned()))
 }
 
 fn stats(found: &Found, json: bool) -> Outcome {
@@ -220,6 +222,7 @@ fn stats(found: &Found, json: bool) -> Outcome {
         }
     };
     damage.extend(replay.damage);
+    replay.remarks.extend(found.caveat().map(str::to_owned));
     // The figures of one disk are of use without the others.
     conclude(&(&absent | &replay.remarks), damage).and(printed)
 }

@@ -36,6 +36,18 @@ pub(super) struct Found {
     pub(super) log_dirs: Vec<PathBuf>,
 }
 
+impl Found {
+    /// What to tell the reader if some partition was found without the metadata of its node.
+    pub(super) fn caveat(&self) -> Option<&'static str> {
+        let is_covered = |dir: &PathBuf| self.log_dirs.iter().any(|it| dir.parent() == Some(it));
+        (!self.partitions.iter().all(is_covered)).then_some(
+            "Completeness was not checked, because no metadata of a Millrace node was read. After \
+             a crash, the journals of a log directory can hold more records than a copy of its \
+             partitions. Copy and check whole log directories.",
+        )
+    }
+}
+
 impl Partitions {
     pub(super) fn find(&self) -> Outcome<Found> {
         let mut found = Found::default();

@@ -77,6 +77,9 @@ pub struct Produce {
     /// How long a batch waits for more records, in ms or with a unit such as 1s (linger.ms)
     #[arg(long, visible_alias = "timeout", value_parser = quantity::milliseconds)]
     linger_ms: Option<u64>,
+    /// Other commands have this flag. Without it here, the parser suggests `--timeout`.
+    #[arg(long, hide = true)]
+    timeout_ms: Option<String>,
     /// Send at most this many records per second
     #[arg(long, value_name = "RECORDS/S")]
     rate: Option<f64>,
@@ -101,6 +104,12 @@ pub struct Produce {
 impl Produce {
     /// Runs the command.
     pub fn run(mut self) -> Outcome {
+        if self.timeout_ms.is_some() {
+            return Err(Failure::line(
+                "produce has no --timeout-ms; to limit how long a record may take, pass \
+                 --producer-property delivery.timeout.ms=MS",
+            ));
+        }
         let of_file = settings::listed("--reader-config", self.reader_config.as_deref())?;
         self.property.splice(..0, of_file);
         let layout = self.layout()?;

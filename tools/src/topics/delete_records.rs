@@ -3,7 +3,8 @@
 use std::{path::PathBuf, sync::Arc};
 
 use clap::Args;
-use millrace_engine::types::lean::LeanCollect;
+use millrace_engine::{meta::SCHEMAS_TOPIC, types::lean::LeanCollect};
+use millrace_net::wire::ErrorCode;
 
 use crate::{
     bootstrap::Administration,
@@ -57,6 +58,9 @@ impl DeleteRecords {
         {
             match result {
                 Ok(start) => starts.push((key, start)),
+                Err(error) if error.code() == ErrorCode::PolicyViolation => {
+                    gaps.add_partition(&key, format_args!("{error}: {}", policy_of(&key.0)));
+                }
                 Err(error) => gaps.add_partition(&key, error),
             }
         }
@@ -80,6 +84,18 @@ impl DeleteRecords {
             output.line(&format!("partition: {topic}-{partition}\tlow_watermark: {start}"))?;
         }
         output.flush()
+    }
+}
+
+/// Why a broker refuses to delete records of `topic`. Its response has no room for a message.
+fn policy_of(topic: &str) -> &'static str {
+    if topic == SCHEMAS_TOPIC {
+        "a schema registry keeps its schemas there; to delete them anyway, add delete to the \
+         topic's cleanup.policy after you run `millrace configs alter --broker-defaults \
+         --add-config millrace.schemas.topic.protected=false`"
+    } else {
+        "the topic is only compacted, or a mirror has made it read-only; add delete to its \
+         cleanup.policy, or finish the migration"
     }
 }
 

@@ -5,17 +5,21 @@ use clap::Args;
 use millrace_engine::text::escape_controls;
 use millrace_engine::types::{TopicId, parse_uuid, uuid_text};
 use millrace_net::client::{
-    admin::{Admin, ConfigEntry, ConfigSource, Leaderless, LeaderlessPartitions, Resource},
+    admin::{Admin, ConfigEntry, ConfigSource, Leaderless, LeaderlessPartitions, Quorum, Resource},
     cluster::{Cluster, PartitionInfo, TopicInfo},
 };
 
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
+    gaps::Gaps,
     json::Json,
     output::Output,
     pattern::{Pattern, resolve},
 };
+
+/// How long the command waits for an election before it reports that there is no controller.
+const ELECTION_WAIT_MS: u64 = 3_000;
 
 /// Print the partitions, leaders, replicas and non-default settings of topics
 #[derive(Debug, Args)]
@@ -110,7 +114,19 @@ impl Describe {
                 self.describe(topic, &configs, &leaderless, &mut output)?;
             }
         }
-        if self.json { Json::List(objects).print() } else { output.flush() }
+        let printed = if self.json { Json::List(objects).print() } else { output.flush() };
+        let mut gaps = Gaps::default();
+        if let Some(quorum) = self.quorum() {
+            gaps.check_quorum(&quorum);
+        }
+        gaps.finish(printed)
+    }
+
+    /// `None` if the cluster does not describe its quorum to this user in time.
+    fn quorum(&self) -> Option<Quorum> {
+        let (mut config, security) = self.administration.config().ok()?;
+        config.default_api_timeout_ms = config.default_api_timeout_ms.min(ELECTION_WAIT_MS);
+        Admin::connect_secured(config, &security).ok()?.describe_quorum_without_leader().ok()
     }
 
     /// The cluster with the topics that the flags choose.
