@@ -17,7 +17,7 @@ use super::{
     buf::{IoRange, Slice},
     health::DiskHealth,
     meter::{Change, Metering},
-    overlapping_syncs::OverlappingSyncs,
+    overlapping_syncs::{OverlappingSyncs, RunningSync},
     scheduler::{Grant, IoClass, Request, Scheduler},
 };
 use crate::planted::{AnyBug, is_planted};
@@ -226,15 +226,13 @@ impl<F: DiskFile> StickyFile<F> {
         timed(&self.health, &self.metering, &self.path, kind, request)
     }
 
-    /// As [`StickyFile::timed`], for a request that makes bytes durable. Its success counts only
-    /// if no overlapping one on this descriptor has taken the error.
-    async fn synced<R: Future<Output = io::Result<()>>>(
-        &self,
-        kind: Change,
-        request: impl FnOnce() -> R,
-    ) -> io::Result<()> {
-        let running = self.syncs.as_deref().map(OverlappingSyncs::begin);
-        self.timed(kind, request()).await?;
+    /// Notes a request that makes bytes durable. Pass the result to [`StickyFile::confirm`].
+    fn begin_sync(&self) -> Option<RunningSync<'_>> {
+        self.syncs.as_deref().map(OverlappingSyncs::begin)
+    }
+
+    /// A success counts only if no overlapping request on this descriptor has taken the error.
+    async fn confirm(&self, running: Option<RunningSync<'_>>) -> io::Result<()> {
         let Some(running) = running else { return Ok(()) };
         running.wait_for_others().await;
         self.health.admit()
@@ -254,7 +252,9 @@ impl<F: DiskFile> StickyFile<F> {
         }
         metering.writes().device_bytes.add(ranges.iter().map(|range| range.len() as u64).sum());
         let _in_flight = metering.begin_flush();
-        self.synced(Change::SyncedWrite, || file.write_durably(ranges, offset)).await
+        let running = self.begin_sync();
+        self.timed(Change::SyncedWrite, file.write_durably(ranges, offset)).await?;
+        self.confirm(running).await
     }
 }
 
@@ -271,7 +271,9 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
     async fn write_durably(&self, ranges: &[IoRange], offset: u64) -> io::Result<()> {
         self.metering.count_written(ranges.iter().map(IoRange::len).sum());
         let _in_flight = self.metering.begin_flush();
-        self.synced(Change::SyncedWrite, || self.file.write_durably(ranges, offset)).await
+        let running = self.begin_sync();
+        self.timed(Change::SyncedWrite, self.file.write_durably(ranges, offset)).await?;
+        self.confirm(running).await
     }
 
     async fn allocate(&self, offset: u64, length: u64) -> io::Result<bool> {
@@ -291,7 +293,9 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
     }
 
     async fn sync(&self) -> io::Result<()> {
-        self.synced(Change::Sync, || self.file.sync()).await
+        let running = self.begin_sync();
+        self.timed(Change::Sync, self.file.sync()).await?;
+        self.confirm(running).await
     }
 
     async fn set_length(&self, length: u64) -> io::Result<()> {
