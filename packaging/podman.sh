@@ -113,6 +113,8 @@ add_host() {
   on "$name" ip link set lo up
   if [ "$name" = host ]; then
     on host ip link add eth0 type bridge
+    # Compose files publish ports such as 39092, which no client's socket may have taken.
+    on host tee /proc/sys/net/ipv4/ip_local_port_range <<< "40000 60999" > /dev/null
     echo "127.0.0.1 localhost" > "$work/hosts"
     mount --bind "$work/hosts" /etc/hosts
   else
