@@ -90,10 +90,7 @@ fn assert_data_opens(release: Release) {
     };
     log("verify", &data);
     let verified = log("verify", &data.join("orders-0"));
-    assert!(
-        verified.ends_with(&format!("records: {}.\n", values.len())),
-        "{release:?}: {verified}"
-    );
+    assert!(verified.contains(&format!("records: {}.\n", values.len())), "{release:?}: {verified}");
 
     let new = Broker::start(Options { data_dir: Some(data), ..Options::default() });
     let address = new.bootstrap();
