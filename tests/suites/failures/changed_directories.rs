@@ -228,14 +228,19 @@ fn a_replay_replaces_no_file_either_and_sets_its_record_aside() {
     wait_for_prepared_file(&broker, 1);
     fs::write(segment(&broker), &restored).expect("written");
     // The journal has the record before the log finds the file, but the failure may come first.
-    let _may_fail = connect(&broker).produce("t", 1, b"only in the journal");
+    let is_acknowledged = connect(&broker).produce("t", 1, b"only in the journal").is_ok();
     eventually("it is noticed", || broker.log().contains("already exists").then_some(()));
     broker.kill();
     let has_record = |bytes: &Vec<u8>| bytes.windows(19).any(|it| it == b"only in the journal");
     let was_journaled = contents(broker.data_dir()).values().any(has_record);
     broker.restart();
+    // A running broker renames files while they are listed.
+    assert!(broker.stop(Signal::Terminate).0.success());
     assert!(fs::read(segment(&broker)).expect("our own file").starts_with(&restored));
-    assert_eq!(contents(broker.data_dir()).values().any(has_record), was_journaled);
+    // A write that was not acknowledged may reach the journal even after the kill.
+    if is_acknowledged || was_journaled {
+        assert!(contents(broker.data_dir()).values().any(has_record), "the record is lost");
+    }
 }
 
 #[test]
