@@ -192,8 +192,8 @@ pub(super) const OWN: &[Definition] = &[
          ClusterAction as a node, as Kafka does."),
     row("millrace.producer.state.bytes", Rule::Integer(Long, -1, MAX), Some("-1"),
         "The most memory for the state of idempotent producers, divided among the shards and \
-         data directories. A pair of producer and partition counts as 200 bytes. -1 is an eighth \
-         of the memory of the host or the cgroup, and at least 40 MB per shard and directory."),
+         data directories. -1 is an eighth of the memory of the host or the cgroup, and at least \
+         40 MB per shard and directory."),
     row("millrace.quorum.snapshot.entries", Rule::Integer(Int, 1, 100_000), Some("1000"),
         "A cluster member replaces its metadata log with a snapshot after this many entries."),
     row("millrace.registry.listener", Rule::Text, None,
