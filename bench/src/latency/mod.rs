@@ -17,7 +17,7 @@ use crate::result::{CurvePoint, Latency};
 /// Longest latency that is told apart from longer ones.
 pub(crate) const CAP: Duration = Duration::from_secs(600);
 
-/// Records that must lie beyond a percentile for it to be more than the word of a few.
+/// Records that must lie beyond a percentile for it to be reliable.
 pub(crate) const BEYOND_MIN: u64 = 10;
 
 /// Points of a curve for each halving of what lies beyond.

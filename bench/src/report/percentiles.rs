@@ -25,7 +25,7 @@ const MARKS: [(f64, &str); 7] = [
     (0.999_999, "p99.9999"),
 ];
 
-/// Records beyond a percentile from which on it is more than the word of a few.
+/// Records that must lie beyond a percentile for it to be reliable.
 const SUPPORT: f64 = 10.0;
 
 /// The longest line of a name at the right edge, and the room that a letter of it needs.
@@ -140,7 +140,7 @@ fn marks(frame: &Frame, across: &Rarity) -> Element {
     marks
 }
 
-/// The line, thin and dotted where it is the word of a few records.
+/// The line, thin and dotted where too few records make it unreliable.
 fn draw(curve: &Placed<'_>) -> [Element; 2] {
     let reached = curve.points.iter().take_while(|(_, _, is_supported)| *is_supported).count();
     let (told, rest) = (&curve.points[..reached], &curve.points[reached.saturating_sub(1)..]);

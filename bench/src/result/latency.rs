@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Percentiles in microseconds. Each is `None` where fewer than ten records lie beyond it: it would
-/// be the word of a few.
+/// Percentiles in microseconds. Each is `None` if fewer than ten records lie beyond it, because it
+/// would be unreliable.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Latency {
     /// Records that it is of.

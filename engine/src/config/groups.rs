@@ -63,10 +63,10 @@ pub struct ConsumerGroupConfig {
 /// A way to share out partitions in groups of the consumer protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assignor {
-    /// As many for each as for the others, and as few moves as that allows.
+    /// Members get equal numbers of partitions, with as few moves as possible.
     Uniform,
-    /// Of each topic a range of neighbours for each, so that topics of as many partitions are read
-    /// side by side.
+    /// Each subscriber gets a contiguous range of each topic, so topics with equal partition
+    /// counts are co-partitioned.
     Range,
 }
 

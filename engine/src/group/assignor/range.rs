@@ -1,4 +1,4 @@
-//! Of each topic a range of neighbouring partitions for each who reads it.
+//! Each subscriber gets a contiguous range of each topic's partitions.
 //!
 //! Static members come first, by their instance ids, so that a new member id changes nothing.
 

@@ -107,8 +107,8 @@ fn committed(
     }
 }
 
-/// What has become of each offset, in order. Who names no partition that there is has nothing to
-/// ask the coordinator, as in Kafka.
+/// Returns the error code of each offset, in order. A request without a known partition skips the
+/// coordinator, as in Kafka.
 async fn commit(
     broker: &Broker,
     peer: &Peer,
