@@ -16,8 +16,9 @@ use page::Page;
 
 use crate::cluster::cluster_shapes::sandbox::{self, Sandbox};
 
-const PAGES: [&str; 20] = [
+const PAGES: [&str; 26] = [
     "README.md",
+    "bench/README.md",
     "docs/cluster.md",
     "docs/durability.md",
     "docs/known-issues.md",
@@ -28,6 +29,11 @@ const PAGES: [&str; 20] = [
     "docs/recovery.md",
     "docs/reference/acls.md",
     "docs/reference/authentication.md",
+    "docs/reference/bench-commands.md",
+    "docs/reference/bench-faults.md",
+    "docs/reference/bench-scenarios.md",
+    "docs/reference/bench-scripts.md",
+    "docs/reference/bench-targets.md",
     "docs/reference/bucket.md",
     "docs/reference/failures.md",
     "docs/reference/mirror.md",

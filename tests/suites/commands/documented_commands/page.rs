@@ -34,7 +34,9 @@ impl Block {
 impl Page {
     pub fn read(path: &'static str) -> Self {
         let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let name = Path::new(&path.to_lowercase()).with_extension("sh");
+        // The script of a folder's README has the name of that folder.
+        let name = path.trim_end_matches("/README.md").to_lowercase();
+        let name = Path::new(&name).with_extension("sh");
         let script = tests
             .join("suites/commands/documented_commands")
             .join(name.file_name().expect("a page"));

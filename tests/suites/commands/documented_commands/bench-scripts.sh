@@ -1,0 +1,2 @@
+# shellcheck shell=bash
+skip 'bench/performance.sh' 'It measures for hours.'
