@@ -168,7 +168,7 @@ describe_run() {
   figures=$(jq -r 'def per($unit): if . then (. / $unit * 1000 | round) / 1000 else "" end;
     .targets[0] | [if .valid then "yes" else "no" end, (.throughput_records_per_s | round),
       (.ack_latency_us | .p50, .p99 | per(1000)), (.broker_cpu_us_per_record | per(1)),
-      ([.seconds[].metrics.backlog_read_bytes_per_s | numbers][0] | per(1e6))] | @tsv' "$result")
+      (.repetitions[0].backlog_read_bytes_per_s | per(1e6))] | @tsv' "$result")
   row "$2" "$1" "$figures" "$(counter_columns "$(rounded 2 "$started + $warmup")" "$seconds" \
     "$(jq '.targets[0].throughput_bytes_per_s' "$result")")" "$disk"
 }

@@ -35,10 +35,9 @@ rounds() {
     --duration "$4" --faults "$5" --preheat 0 --record-size 100 --keys 10000 \
     --driver librdkafka --producer-property $backoff >&2
   jq -r --arg broker "$broker" --arg partitions "$2" '
-    .targets[0] | ([.seconds[].metrics] | add) as $metrics | .repetitions as $runs
-    | .faults | to_entries[]
-    | $metrics["fault_\(.key + 1)_hand_back_gap_length_us"] as $hand_back | .value
-    | ([0, .longest_gap.length_us, if .kind == "restart" then $hand_back else 0 end] | max) as $pause
+    .targets[0] | .repetitions as $runs | .faults[]
+    | (if .kind == "restart" then .hand_back_gap_us else 0 end) as $hand_back
+    | ([0, .longest_gap.length_us, $hand_back] | max) as $pause
     | [$broker, $partitions, {kill: "KILL", restart: "TERM"}[.kind], .node, .was_controller, "-",
       ($pause / 1000 | round), .delivery.acknowledged, .delivery.failed,
       $runs[.repetition - 1].valid]

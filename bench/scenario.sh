@@ -49,14 +49,13 @@ runs_of() {
   jq -r --arg load "$1" "${names[@]}" '
     def per($unit): if . then (. / $unit * 1000 | round) / 1000 else "" end;
     (.manifest.scenario_toml | capture("record_size_bytes = (?<n>\\d+)").n | tonumber) as $size
-    | .targets[] | [.seconds[] | select(.at_s == 0).metrics] as $metrics
-    | (.point.target // .name) as $broker
+    | .targets[] | (.point.target // .name) as $broker
     | [([$load] + (.point.settings // []) | join(",")), $ARGS.named[$broker] // $broker]
-      + (.repetitions | to_entries[] | $metrics[.key] as $read | [.key + 1] + (.value
+      + (.repetitions | to_entries[] | [.key + 1] + (.value
         | (.valid != false) as $is_valid | [if $is_valid then "yes" else "no" end]
-        + if $read.backlog_read_bytes_per_s then
-            [($read.backlog_read_bytes_per_s / $size | round), "", "", "", "",
-              ($read.backlog_read_broker_cpu_us_per_record | per(1))]
+        + if .backlog_read_bytes_per_s then
+            [(.backlog_read_bytes_per_s / $size | round), "", "", "", "",
+              (.backlog_read_broker_cpu_us_per_record | per(1))]
           else
             [(.throughput_records_per_s | round), (.ack_p50_us, .ack_p99_us, .ack_p99_9_us,
               .end_to_end_p99_us | if $is_valid then per(1000) else "" end),

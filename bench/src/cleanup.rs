@@ -17,7 +17,7 @@ use millrace_net::client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    payload::new_run, scenario::Workload, security, target::Target, topic::TEMPORARY_TOPIC,
+    payload::new_run, scenario::Scenario, security, target::Target, topic::TEMPORARY_TOPIC,
 };
 
 /// The wait before each attempt. A client that outlives the run could create a topic again.
@@ -37,7 +37,7 @@ pub(crate) struct Temporaries {
 }
 
 impl Temporaries {
-    pub fn new(scenario: &Workload, servers: &str, topics: &[String], groups: Vec<String>) -> Self {
+    pub fn new(scenario: &Scenario, servers: &str, topics: &[String], groups: Vec<String>) -> Self {
         let security = scenario.producer_security();
         let security = security.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let topics = if scenario.topic.is_empty() { topics.to_vec() } else { Vec::new() };
@@ -104,7 +104,7 @@ impl Cleaner {
     }
 
     /// How the names of a load's topics start. Topics that could not be deleted are used again.
-    pub(crate) fn prefix(&mut self, scenario: &Workload, servers: &str) -> String {
+    pub(crate) fn prefix(&mut self, scenario: &Scenario, servers: &str) -> String {
         if !scenario.topic.is_empty() {
             return scenario.topic.clone();
         }
@@ -112,7 +112,7 @@ impl Cleaner {
         earlier.or(self.next_prefix.take()).unwrap_or_else(new_prefix)
     }
 
-    pub(crate) fn note_undeleted(&mut self, scenario: &Workload, servers: &str, prefix: &str) {
+    pub(crate) fn note_undeleted(&mut self, scenario: &Scenario, servers: &str, prefix: &str) {
         self.undeleted.insert(shape(scenario, servers), prefix.to_owned());
     }
 
@@ -136,7 +136,7 @@ impl Drop for Cleaner {
     }
 }
 
-fn shape(it: &Workload, servers: &str) -> String {
+fn shape(it: &Scenario, servers: &str) -> String {
     format!("{:?}", (servers, it.topics, it.partitions, it.replication_factor, it.topic_configs()))
 }
 

@@ -28,7 +28,6 @@ mod queue;
 mod random;
 mod recording;
 mod records;
-mod released;
 pub mod report;
 pub mod result;
 pub mod round_trip;

@@ -12,8 +12,8 @@ use crate::{
     latency::{self, BEYOND_MIN, CAP, Distribution},
     quantity::{self, Parsed, Rate},
     report::units,
-    result::{LimitCheck, TargetFigures},
-    scenario::Workload,
+    result::{LimitCheck, TargetResult},
+    scenario::Scenario,
 };
 
 const FIGURES: &str = "expected a percentile such as p95 or p99.9, mean or max, which may follow \
@@ -72,14 +72,14 @@ enum Figure {
     Commit(Statistic),
     Rate,
     ByteRate,
-    Count(fn(&TargetFigures) -> Option<f64>),
+    Count(fn(&TargetResult) -> Option<f64>),
     /// The longest time without acknowledgements in any fault.
     Gap,
     Event(OfEvent),
     Reply(Statistic),
     /// A count of replies, or its percentage of the records.
     Replies {
-        of: fn(&TargetFigures) -> Option<u64>,
+        of: fn(&TargetResult) -> Option<u64>,
         is_share: bool,
     },
     LagRecords,
@@ -182,7 +182,7 @@ impl<'t> Limit<'t> {
     }
 
     /// Fails if `scenario` does not measure the figure.
-    pub fn check_against(&self, scenario: &Workload) -> Result<()> {
+    pub fn check_against(&self, scenario: &Scenario) -> Result<()> {
         let cause = match self.figure {
             Figure::Reply(_) | Figure::Replies { .. } if scenario.reply_topic.is_empty() => {
                 "this load has no replies; add --reply-topic"
@@ -211,7 +211,7 @@ impl<'t> Limit<'t> {
         Err(refusal(self.text, cause))
     }
 
-    pub fn judge(&self, target: &TargetFigures, latencies: &Latencies<'_>) -> LimitCheck {
+    pub fn judge(&self, target: &TargetResult, latencies: &Latencies<'_>) -> LimitCheck {
         let (measured, format): (_, fn(f64) -> String) = match self.figure {
             Figure::Ack(it) => (it.of(Some(latencies.ack)), units::duration),
             Figure::EndToEnd(it) => (it.of(latencies.end_to_end.as_ref()), units::duration),
@@ -283,11 +283,11 @@ mod tests {
 
     #[test]
     fn a_limit_is_a_maximum_except_for_the_rate_and_missing_data_misses_it() {
-        let target = TargetFigures {
+        let target = TargetResult {
             throughput_records_per_s: 1_000.0,
             throughput_bytes_per_s: 1e6,
             delivery: Delivery { duplicated: 2, ..Delivery::default() },
-            ..TargetFigures::default()
+            ..TargetResult::default()
         };
         let mut ack = Distribution::new();
         (0..1_000).for_each(|n| ack.record(std::time::Duration::from_micros(1 + n / 970)));
@@ -325,7 +325,7 @@ mod tests {
             ("replay.rate=50", "bytes per second"),
             ("kill.rate=5", "duration or end-to-end.p99 after \"kill.\""),
         ] {
-            let checked = Limit::parse(text).and_then(|it| it.check_against(&Workload::default()));
+            let checked = Limit::parse(text).and_then(|it| it.check_against(&Scenario::default()));
             assert!(checked.is_err_and(|it| it.to_string().contains(cause)), "{text}");
         }
     }

@@ -97,7 +97,6 @@ impl Rate {
 
 /// Flags whose `--rate` also takes bytes per second.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct WithByteRate<T> {
     /// Their rate is provisional if there is a `byte_rate`.
     pub flags: T,

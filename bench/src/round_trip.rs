@@ -31,7 +31,6 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The records to send.
 #[derive(Clone, Debug, Args)]
-#[non_exhaustive]
 pub struct RoundTrips {
     /// Topic name; the topic is created with one partition if it does not exist
     #[arg(long)]

@@ -9,7 +9,7 @@ use std::{
 
 use millrace_engine::text::{HIDDEN, hide_login, is_secret, shown_value};
 
-use crate::{result::RunFigures, scenario::Workload};
+use crate::{result::RunResult, scenario::Scenario};
 
 /// The names without a dot that a target may set: the flags of `millrace serve` that take a value.
 const SERVE_FLAGS: [&str; 9] = [
@@ -77,7 +77,7 @@ fn is_setting(piece: &str) -> bool {
     })
 }
 
-impl Workload {
+impl Scenario {
     fn setting_lists(&mut self) -> [&mut Vec<String>; 4] {
         [
             &mut self.topic_config,
@@ -102,12 +102,12 @@ impl Workload {
     }
 }
 
-impl RunFigures {
+impl RunResult {
     /// Replaces every secret with `[hidden]`: in the command line, the scenario, the targets, and
     /// the settings and error messages of clients and brokers.
     pub fn hide_secrets(&mut self) {
         let manifest = &mut self.manifest;
-        if Workload::parse("", &manifest.scenario_toml).is_ok_and(|it| it.has_own_records()) {
+        if Scenario::parse("", &manifest.scenario_toml).is_ok_and(|it| it.has_own_records()) {
             hide_records_in(&mut manifest.command);
         }
         let values = hide_in_scenario(&mut manifest.scenario_toml);
@@ -178,7 +178,7 @@ fn hide_records_in(command: &mut [String]) {
 
 /// Hides the secrets of a scenario's TOML, and returns their values.
 pub(crate) fn hide_in_scenario(toml: &mut String) -> Vec<String> {
-    let Ok(mut scenario) = Workload::parse("", toml) else {
+    let Ok(mut scenario) = Scenario::parse("", toml) else {
         *toml = toml.split('\n').map(hidden).collect::<Vec<_>>().join("\n");
         return Vec::new();
     };

@@ -8,7 +8,7 @@ use millrace_net::client::{
     security::{ClientSecurity, PROTOCOL, SecuritySettings},
 };
 
-use crate::scenario::Workload;
+use crate::scenario::Scenario;
 
 /// The security settings in `own`. If those name no protocol, they add to the settings of the
 /// `other` kind of client, so that securing one kind never leaves the other in plaintext.
@@ -29,7 +29,7 @@ pub(crate) fn admin(servers: &str, security: &ClientSecurity) -> Result<Admin> {
     Admin::connect_secured(ClientConfig::new(servers), security)
 }
 
-impl Workload {
+impl Scenario {
     /// The security settings of producers and of the benchmark's admin calls.
     #[must_use]
     pub fn producer_security(&self) -> SecuritySettings {
@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn a_stored_scenario_cannot_redirect_credentials() {
         let foreign = ["metadata.broker.list", "enable.ssl.certificate.verification"];
-        let mut scenario = Workload::parse("test", "name = 'a'").expect("valid");
+        let mut scenario = Scenario::parse("test", "name = 'a'").expect("valid");
         scenario.producer_property = vec![format!("{}=a:1", foreign[0]), "linger.ms=1".into()];
         scenario.consumer_property = vec![format!("{}=false", foreign[1])];
         assert_eq!(scenario.remove_foreign_settings(), foreign);

@@ -1,7 +1,7 @@
 //! How the points of an exploration or a sweep compare, and when two of them tie.
 
 use crate::{
-    result::{Fit, Latency, Preference, Question, RepetitionFigures, TargetFigures},
+    result::{Fit, Latency, Preference, Question, Repetition, TargetResult},
     spread::Spread,
 };
 
@@ -14,34 +14,34 @@ const SAME: f64 = 1.05;
 /// Other settings replace the present ones only if they cost at most this share of them.
 const WORTHWHILE: f64 = 0.9;
 
-pub fn settings_of(point: &TargetFigures) -> &[String] {
+pub fn settings_of(point: &TargetResult) -> &[String] {
     point.point.as_ref().map_or(&[], |it| &it.settings)
 }
 
-pub fn target_of(point: &TargetFigures) -> &str {
+pub fn target_of(point: &TargetResult) -> &str {
     point.point.as_ref().map_or(&point.name, |it| &it.target)
 }
 
 /// The `acks` that its producers had: `all`, `1` or `0`.
-pub fn acks_of(point: &TargetFigures) -> &str {
+pub fn acks_of(point: &TargetResult) -> &str {
     point.client.get("acks").map(String::as_str).filter(|it| *it != "-1").unwrap_or("all")
 }
 
 /// Whether it is judged by its end-to-end latency. With `acks=0` nothing is acknowledged, and the
 /// producer's own latency ends at its socket.
-pub fn is_end_to_end(point: &TargetFigures) -> bool {
+pub fn is_end_to_end(point: &TargetResult) -> bool {
     acks_of(point) == "0" && point.end_to_end_latency_us.is_some()
 }
 
 /// The latency by which it is judged.
-pub fn latency(point: &TargetFigures) -> &Latency {
+pub fn latency(point: &TargetResult) -> &Latency {
     let end_to_end = point.end_to_end_latency_us.as_ref().filter(|_| is_end_to_end(point));
     end_to_end.unwrap_or(&point.ack_latency_us)
 }
 
 /// The percentile by which it is judged, over its repetitions. In a sweep that is p99.
-pub fn latency_us(point: &TargetFigures) -> Spread {
-    let p99 = |it: &RepetitionFigures| {
+pub fn latency_us(point: &TargetResult) -> Spread {
+    let p99 = |it: &Repetition| {
         if is_end_to_end(point) { it.end_to_end_p99_us } else { it.ack_p99_us }
     };
     let each: Vec<f64> = point
@@ -54,8 +54,8 @@ pub fn latency_us(point: &TargetFigures) -> Spread {
 }
 
 /// The CPU time of the broker and the clients for each record. A remote broker's is not seen.
-pub fn cpu_us(point: &TargetFigures) -> Spread {
-    let sum = |it: &RepetitionFigures| {
+pub fn cpu_us(point: &TargetResult) -> Spread {
+    let sum = |it: &Repetition| {
         let client = it.client_cpu_us_per_record.or(point.client_cpu_us_per_record)?;
         Some(client + it.broker_cpu_us_per_record.unwrap_or(0.0))
     };
@@ -63,7 +63,7 @@ pub fn cpu_us(point: &TargetFigures) -> Spread {
 }
 
 /// Its throughput over its repetitions, or over the whole measured seconds of a single one.
-pub fn records_per_s(point: &TargetFigures) -> Spread {
+pub fn records_per_s(point: &TargetResult) -> Spread {
     if point.repetitions.len() > 1 {
         return Spread::of(point.repetitions.iter().map(|it| it.throughput_records_per_s));
     }
@@ -81,7 +81,7 @@ pub fn is_tie(one: Spread, other: Spread) -> bool {
     overlap || one.median <= other.median * SAME && other.median <= one.median * SAME
 }
 
-pub fn fit(point: &TargetFigures, question: Question) -> Fit {
+pub fn fit(point: &TargetResult, question: Question) -> Fit {
     match latency_us(point).highest / (question.max_latency_ms * 1e3) {
         share if point.valid && share <= ROOMY => Fit::Meets,
         share if point.valid && share <= 1.0 => Fit::Barely,
@@ -90,7 +90,7 @@ pub fn fit(point: &TargetFigures, question: Question) -> Fit {
 }
 
 /// What is minimized. Settings without room to spare compete only by their latency.
-fn cost(point: &TargetFigures, question: Question) -> Spread {
+fn cost(point: &TargetResult, question: Question) -> Spread {
     match question.prefer {
         Preference::Cpu if fit(point, question) == Fit::Meets => cpu_us(point),
         Preference::Bytes if fit(point, question) == Fit::Meets => {
@@ -101,11 +101,7 @@ fn cost(point: &TargetFigures, question: Question) -> Spread {
 }
 
 /// Whether `other` is so much better than `present` that a change pays.
-pub fn is_worth_a_change(
-    other: &TargetFigures,
-    present: &TargetFigures,
-    question: Question,
-) -> bool {
+pub fn is_worth_a_change(other: &TargetResult, present: &TargetResult, question: Question) -> bool {
     let [new, old] = [other, present].map(|it| (fit(it, question), !it.valid));
     let [after, before] = [other, present].map(|it| cost(it, question));
     new < old || new == old && !is_tie(after, before) && after.median <= before.median * WORTHWHILE
@@ -113,14 +109,14 @@ pub fn is_worth_a_change(
 
 /// Whether it fell behind the rate and missed the limit every time. A long run of such settings
 /// would only pile up records.
-pub fn is_hopeless(point: &TargetFigures, question: Question) -> bool {
+pub fn is_hopeless(point: &TargetResult, question: Question) -> bool {
     !point.valid && latency_us(point).lowest > question.max_latency_ms * 1e3
 }
 
 /// The points from best to worst. An unknown figure is the worst.
-pub fn ranked(mut points: Vec<&TargetFigures>, question: Question) -> Vec<&TargetFigures> {
-    let class = |it: &TargetFigures| (fit(it, question), !it.valid);
-    let cost = |it: &TargetFigures| cost(it, question).median.abs();
+pub fn ranked(mut points: Vec<&TargetResult>, question: Question) -> Vec<&TargetResult> {
+    let class = |it: &TargetResult| (fit(it, question), !it.valid);
+    let cost = |it: &TargetResult| cost(it, question).median.abs();
     points.sort_by(|one, other| {
         class(one).cmp(&class(other)).then(cost(one).total_cmp(&cost(other)))
     });
@@ -129,9 +125,9 @@ pub fn ranked(mut points: Vec<&TargetFigures>, question: Question) -> Vec<&Targe
 
 /// The best point and those that tie with it. The lowest latency decides a tie.
 pub fn winner(
-    points: Vec<&TargetFigures>,
+    points: Vec<&TargetResult>,
     question: Question,
-) -> Option<(&TargetFigures, Vec<&TargetFigures>)> {
+) -> Option<(&TargetResult, Vec<&TargetResult>)> {
     let mut tied = ranked(points, question);
     let first = *tied.first()?;
     tied.retain(|it| {

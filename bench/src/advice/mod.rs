@@ -15,7 +15,7 @@ use millrace_net::client::error::Result;
 pub use properties::{client_name, write_properties};
 
 use crate::{
-    result::{Advice, Fit, Phase, Question, Recommendation, TargetFigures},
+    result::{Advice, Fit, Phase, Question, Recommendation, TargetResult},
     scenario::Axis,
 };
 
@@ -39,7 +39,7 @@ pub struct Trial {
 }
 
 /// Measures trials, and adds a point for each that it completes.
-pub type Measure<'m> = &'m mut dyn FnMut(Phase, &[Trial], &mut Vec<TargetFigures>) -> Result<()>;
+pub type Measure<'m> = &'m mut dyn FnMut(Phase, &[Trial], &mut Vec<TargetResult>) -> Result<()>;
 
 /// What is explored.
 pub struct Search {
@@ -97,7 +97,7 @@ impl Search {
 
     /// The settings of `point`. If its batches did not fill, only chance favoured its `batch.size`,
     /// so it gets the preferred one that is large enough.
-    fn with_fitting_batch(&self, point: &TargetFigures) -> Vec<String> {
+    fn with_fitting_batch(&self, point: &TargetResult) -> Vec<String> {
         let mut row = settings_of(point).to_vec();
         let Some(batches) = &point.stored_batches else { return row };
         let enough = UNFILLED * batches.bytes / batches.stored_ratio.min(1.0);
@@ -137,7 +137,7 @@ fn changes(axes: &[Axis], base: &[String]) -> Vec<Vec<String>> {
 struct Exploration<'e> {
     search: &'e Search,
     targets: &'e [&'e str],
-    points: &'e mut Vec<TargetFigures>,
+    points: &'e mut Vec<TargetResult>,
     measure: Measure<'e>,
     advice: Advice,
 }
@@ -146,7 +146,7 @@ struct Exploration<'e> {
 pub fn explore<'e>(
     search: &'e Search,
     targets: &'e [&'e str],
-    points: &'e mut Vec<TargetFigures>,
+    points: &'e mut Vec<TargetResult>,
     measure: Measure<'e>,
 ) -> (Advice, Result<()>) {
     let advice = Advice { question: search.question, ..Advice::default() };
@@ -193,7 +193,7 @@ impl<'e> Exploration<'e> {
         finalists.retain(|it| !judge::is_hopeless(it, question));
         let Some((best, _)) = self.winner(finalists.clone()) else { return Ok(()) };
         let present = finalists.iter().copied().find(|it| self.is_present(it));
-        let trial = |it: &TargetFigures| Trial { target, settings: settings_of(it).to_vec() };
+        let trial = |it: &TargetResult| Trial { target, settings: settings_of(it).to_vec() };
         let mut trials: Vec<Trial> = [best].into_iter().chain(present).map(trial).collect();
         trials.dedup();
         let reserve = fastest(finalists).map(trial).filter(|it| !trials.contains(it));
@@ -225,15 +225,15 @@ impl<'e> Exploration<'e> {
         (0..self.targets.len()).flat_map(move |at| levels.iter().map(move |it| (at, it.as_str())))
     }
 
-    fn of(&self, phase: Phase, target: usize, acks: &str) -> Vec<&TargetFigures> {
-        let is_own = |it: &&TargetFigures| {
+    fn of(&self, phase: Phase, target: usize, acks: &str) -> Vec<&TargetResult> {
+        let is_own = |it: &&TargetResult| {
             it.phase == Some(phase) && target_of(it) == self.targets[target] && acks_of(it) == acks
         };
         self.points.iter().filter(is_own).collect()
     }
 
     /// The points before the confirmation, best first. A repeated point replaces a screened one.
-    fn candidates(&self, target: usize, acks: &str) -> Vec<&TargetFigures> {
+    fn candidates(&self, target: usize, acks: &str) -> Vec<&TargetResult> {
         let mut all = self.of(Phase::Effect, target, acks);
         for point in self.of(Phase::Screening, target, acks) {
             if all.iter().all(|it| settings_of(it) != settings_of(point)) {
@@ -271,20 +271,20 @@ impl<'e> Exploration<'e> {
             return None;
         }
         let mut others = self.candidates(target, acks);
-        let row = |it: &TargetFigures| self.search.with_fitting_batch(it);
+        let row = |it: &TargetResult| self.search.with_fitting_batch(it);
         others.retain(|it| confirmed.iter().all(|done| settings_of(done) != row(it)));
         Some(Trial { target, settings: row(fastest(others)?) })
     }
 
-    fn is_present(&self, point: &TargetFigures) -> bool {
+    fn is_present(&self, point: &TargetResult) -> bool {
         settings_of(point) == self.search.present_with(acks_of(point))
     }
 
     /// The best of `points` and its ties. The present settings win unless a change pays.
     fn winner<'p>(
         &self,
-        mut points: Vec<&'p TargetFigures>,
-    ) -> Option<(&'p TargetFigures, Vec<&'p TargetFigures>)> {
+        mut points: Vec<&'p TargetResult>,
+    ) -> Option<(&'p TargetResult, Vec<&'p TargetResult>)> {
         let question = self.advice.question;
         let present = points.extract_if(.., |it| self.is_present(it)).last();
         let fits_best =
@@ -314,7 +314,7 @@ impl<'e> Exploration<'e> {
             _ => None,
         };
         let index =
-            |point: &TargetFigures| self.points.iter().position(|it| std::ptr::eq(it, point));
+            |point: &TargetResult| self.points.iter().position(|it| std::ptr::eq(it, point));
         Some(Recommendation {
             target: self.targets[target].to_owned(),
             acks: acks.to_owned(),
@@ -330,7 +330,7 @@ impl<'e> Exploration<'e> {
 }
 
 /// The valid point with the lowest latency.
-fn fastest(points: Vec<&TargetFigures>) -> Option<&TargetFigures> {
+fn fastest(points: Vec<&TargetResult>) -> Option<&TargetResult> {
     let valid = points.into_iter().filter(|it| it.valid);
     valid.min_by(|one, other| latency_us(one).median.total_cmp(&latency_us(other).median))
 }

@@ -8,8 +8,8 @@ use millrace_net::client::security::ClientSecurity;
 use super::judge::{is_end_to_end, latency_us};
 use crate::{
     report::units,
-    result::{Fit, Phase, Question, Recommendation, RunFigures, TargetFigures},
-    scenario::{BatchAs, Workload},
+    result::{Fit, Phase, Question, Recommendation, RunResult, TargetResult},
+    scenario::{BatchAs, Scenario},
 };
 
 /// The longest line of a comment.
@@ -25,7 +25,7 @@ pub fn client_name(client: &str) -> &str {
 
 /// Fills in whether each recommendation is confirmed, what it can lose, and its properties.
 /// `no_client` is the reason why the real client did not run.
-pub fn write_properties(run: &mut RunFigures, scenario: &Workload, no_client: Option<&str>) {
+pub fn write_properties(run: &mut RunResult, scenario: &Scenario, no_client: Option<&str>) {
     let Some(advice) = &mut run.advice else { return };
     let (question, client) = (advice.question, scenario.client().to_string());
     let (name, seconds) = (client_name(&client), question.confirm_duration_s);
@@ -103,7 +103,7 @@ fn comment(text: &str) -> String {
 }
 
 /// The comments on what was measured.
-fn findings(best: &Recommendation, point: &TargetFigures, question: Question) -> String {
+fn findings(best: &Recommendation, point: &TargetResult, question: Question) -> String {
     let latency = latency_us(point);
     let [low, high, limit] =
         [latency.lowest, latency.highest, question.max_latency_ms * 1e3].map(units::duration);
@@ -136,7 +136,7 @@ fn findings(best: &Recommendation, point: &TargetFigures, question: Question) ->
 }
 
 /// The explored settings, and all others in which the load differed from the client's defaults.
-fn settings(best: &Recommendation, point: &TargetFigures, scenario: &Workload) -> String {
+fn settings(best: &Recommendation, point: &TargetResult, scenario: &Scenario) -> String {
     let load = scenario.trial(&best.settings).unwrap_or_else(|_| scenario.clone());
     let mut all = [&best.settings[..], &load.producer_property].concat();
     if load.max_in_flight != load.default_in_flight() {

@@ -3,7 +3,7 @@
 use super::judge::{latency, latency_us, settings_of};
 use crate::{
     report::units,
-    result::{Phase, Question, TargetFigures},
+    result::{Phase, Question, TargetResult},
 };
 
 /// Other settings that once needed at most this share of the limit exceed it only in a stall.
@@ -11,18 +11,18 @@ const AMPLE: f64 = 0.5;
 
 /// Why `confirming` misses the limit if the `others` with its target and `acks` count too.
 pub fn reason(
-    confirming: &TargetFigures,
-    others: &[&TargetFigures],
+    confirming: &TargetResult,
+    others: &[&TargetResult],
     question: Question,
 ) -> Option<String> {
     let limit_us = question.max_latency_ms * 1e3;
-    let counts = |point: &&TargetFigures| {
+    let counts = |point: &&TargetResult| {
         // The real client may be too slow for settings that were fast in short loads.
         let is_slow = latency(point).p50.is_none_or(|it| it > limit_us * AMPLE);
         if point.phase == Some(Phase::Continuous) && is_slow {
             return false;
         }
-        let is_fast = |it: &&TargetFigures| {
+        let is_fast = |it: &&TargetResult| {
             settings_of(it) == settings_of(point) && latency_us(it).lowest <= limit_us * AMPLE
         };
         settings_of(point) == settings_of(confirming) || others.iter().any(is_fast)

@@ -2,18 +2,18 @@
 
 use super::*;
 use crate::{
-    result::{Latency, Preference, RepetitionFigures, RunFigures, StoredBatches},
-    scenario::Workload,
+    result::{Latency, Preference, Repetition, RunResult, StoredBatches},
+    scenario::Scenario,
 };
 
 /// The latency and the CPU time in microseconds of a load, given its phase and settings.
-type Model = fn(Phase, &Workload) -> (f64, f64);
+type Model = fn(Phase, &Scenario) -> (f64, f64);
 
 /// The latency of a load that met a stall.
 const STALL_US: f64 = 1.5e6;
 
 /// Lingering adds its time and saves CPU, larger batches save a little, and zstd costs much.
-pub fn plausible(_: Phase, load: &Workload) -> (f64, f64) {
+pub fn plausible(_: Phase, load: &Scenario) -> (f64, f64) {
     let linger_ms = load.linger_ms as f64;
     let acks_us = if load.acks == "all" { 3_000.0 } else { 1_000.0 };
     let codec_us = if load.compression_type == "none" { 0.0 } else { 20.0 };
@@ -21,20 +21,20 @@ pub fn plausible(_: Phase, load: &Workload) -> (f64, f64) {
     (acks_us + linger_ms * 1e3, 5.0 + 40.0 / (1.0 + linger_ms) + codec_us + batch_us)
 }
 
-fn point(name: &str, phase: Phase, trial: &Trial, model: Model) -> TargetFigures {
-    let load = Workload::default().at(&trial.settings).expect("valid settings");
+fn point(name: &str, phase: Phase, trial: &Trial, model: Model) -> TargetResult {
+    let load = Scenario::default().at(&trial.settings).expect("valid settings");
     let (latency_us, cpu_us) = model(phase, &load);
-    let repetition = |noise: f64| RepetitionFigures {
+    let repetition = |noise: f64| Repetition {
         judged_latency_us: Some(latency_us * noise),
         ack_p50_us: Some(latency_us * noise / 2.0),
         client_cpu_us_per_record: Some(cpu_us * noise),
-        ..RepetitionFigures::default()
+        ..Repetition::default()
     };
     let stored_ratio = if load.compression_type == "none" { 1.0 } else { 0.3 };
     let p50 = Some(if latency_us == STALL_US { 1e3 } else { latency_us / 2.0 });
     let count = if phase == Phase::Continuous { 60_000 } else { 1_000 };
     let bytes = 3_000.0 * (1 + load.linger_ms) as f64 * stored_ratio;
-    let point = TargetFigures {
+    let point = TargetResult {
         name: name.to_owned(),
         valid: true,
         phase: Some(phase),
@@ -45,19 +45,19 @@ fn point(name: &str, phase: Phase, trial: &Trial, model: Model) -> TargetFigures
         client: [("acks".to_owned(), load.acks)].into(),
         repetitions: [0.99, 1.0, 1.01].map(repetition).into(),
         stored_batches: Some(StoredBatches { stored_ratio, bytes, ..StoredBatches::default() }),
-        ..TargetFigures::default()
+        ..TargetResult::default()
     };
     point.at_point(&trial.settings)
 }
 
 /// An exploration of two targets that both behave as `model` says.
-pub fn explored(max_latency_ms: f64, prefer: Preference, model: Model) -> RunFigures {
+pub fn explored(max_latency_ms: f64, prefer: Preference, model: Model) -> RunResult {
     let vary =
         ["acks=1,all", "batch.size=16k,64k", "linger.ms=0,5,20", "compression.type=none,zstd"];
-    let scenario = Workload { vary: vary.map(str::to_owned).into(), ..Workload::default() };
+    let scenario = Scenario { vary: vary.map(str::to_owned).into(), ..Scenario::default() };
     let question = Question { max_latency_ms, percentile: 99.0, prefer, ..Question::default() };
     let (names, mut targets) = (["one", "<two>"], Vec::new());
-    let mut measure = |phase, trials: &[Trial], points: &mut Vec<TargetFigures>| {
+    let mut measure = |phase, trials: &[Trial], points: &mut Vec<TargetResult>| {
         points.extend(trials.iter().map(|it| point(names[it.target], phase, it, model)));
         Ok(())
     };
@@ -66,13 +66,12 @@ pub fn explored(max_latency_ms: f64, prefer: Preference, model: Model) -> RunFig
     let search = Search { axes, question, present, may_keep, batch_sizes: vec![16_384, 65_536] };
     let (advice, outcome) = explore(&search, &names, &mut targets, &mut measure);
     assert_eq!(outcome, Ok(()));
-    let mut run =
-        RunFigures { valid: true, targets, advice: Some(advice), ..RunFigures::default() };
+    let mut run = RunResult { valid: true, targets, advice: Some(advice), ..RunResult::default() };
     write_properties(&mut run, &scenario, None);
     run
 }
 
-fn best(run: &RunFigures) -> &[Recommendation] {
+fn best(run: &RunResult) -> &[Recommendation] {
     &run.advice.as_ref().expect("it was explored").recommendations
 }
 

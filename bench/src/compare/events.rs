@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use super::{Change, figure::Metric};
 use crate::{
     report::units,
-    result::{Activity, EventFigure, EventStatus, TargetFigures, event_names},
+    result::{Activity, EventFigure, EventStatus, TargetResult, event_names},
 };
 
 /// Each event's name with a figure, and the name of both in a comparison.
@@ -23,7 +23,7 @@ static FIGURES: LazyLock<Vec<(&str, EventFigure, String)>> = LazyLock::new(|| {
 });
 
 /// The figures of the events that both targets have done. Faults alone are compared by their gaps.
-pub(super) fn changes(one: &TargetFigures, other: &TargetFigures, threshold: f64) -> Vec<Change> {
+pub(super) fn changes(one: &TargetResult, other: &TargetResult, threshold: f64) -> Vec<Change> {
     let change = |(event, figure, name): &'static (&str, EventFigure, String)| {
         let values = [one, other].map(|target| {
             let events = Vec::from_iter(target.events_named(event));
@@ -39,8 +39,8 @@ pub(super) fn changes(one: &TargetFigures, other: &TargetFigures, threshold: f64
 }
 
 /// A note that names the events which only one of the targets has done.
-pub(super) fn unmatched(one: &TargetFigures, other: &TargetFigures) -> Option<String> {
-    let is_done = |target: &TargetFigures, name: &str| {
+pub(super) fn unmatched(one: &TargetResult, other: &TargetResult) -> Option<String> {
+    let is_done = |target: &TargetResult, name: &str| {
         target.events_named(name).any(|it| it.status == EventStatus::Done)
     };
     let names = Vec::from_iter(event_names().filter(|it| is_done(one, it) != is_done(other, it)));

@@ -6,7 +6,7 @@ use super::interval;
 use crate::{
     bootstrap,
     report::units,
-    result::{BacklogFigure, Estimate, FaultFigures, FaultKind, RepetitionFigures, TargetFigures},
+    result::{BacklogFigure, Estimate, FaultKind, FaultResult, Repetition, TargetResult},
     spread::Spread,
 };
 
@@ -48,8 +48,8 @@ struct Figure {
     /// Its name in `result.json`.
     key: &'static str,
     more_is_worse: bool,
-    whole: fn(&TargetFigures) -> Option<f64>,
-    each: fn(&TargetFigures) -> Vec<Option<f64>>,
+    whole: fn(&TargetResult) -> Option<f64>,
+    each: fn(&TargetResult) -> Vec<Option<f64>>,
     format: fn(f64) -> String,
 }
 
@@ -173,15 +173,15 @@ const FURTHER_FIGURES: [Figure; 9] = [
         name: "gap at a hand-back",
         key: "",
         more_is_worse: true,
-        whole: |it| longest(&gaps(it, |it| Some(it.hand_back?.length_us))),
-        each: |it| gaps(it, |it| Some(it.hand_back?.length_us)),
+        whole: |it| longest(&gaps(it, |it| it.hand_back_gap_us)),
+        each: |it| gaps(it, |it| it.hand_back_gap_us),
         format: units::duration,
     },
 ];
 
 /// The longest time without acknowledgements in the faults of kind `FaultKind::ALL[KIND]`.
 const fn gap<const KIND: usize>(name: &'static str) -> Figure {
-    fn each<const KIND: usize>(target: &TargetFigures) -> Vec<Option<f64>> {
+    fn each<const KIND: usize>(target: &TargetResult) -> Vec<Option<f64>> {
         gaps(target, |it| {
             Some(it.longest_gap.filter(|_| it.kind == FaultKind::ALL[KIND])?.length_us)
         })
@@ -197,7 +197,7 @@ const fn gap<const KIND: usize>(name: &'static str) -> Figure {
 }
 
 /// The longest gap of each repetition.
-fn gaps(target: &TargetFigures, of: fn(&FaultFigures) -> Option<f64>) -> Vec<Option<f64>> {
+fn gaps(target: &TargetResult, of: fn(&FaultResult) -> Option<f64>) -> Vec<Option<f64>> {
     let repetitions = target.faults.chunk_by(|one, next| one.repetition == next.repetition);
     repetitions.map(|faults| faults.iter().filter_map(of).reduce(f64::max)).collect()
 }
@@ -208,12 +208,8 @@ fn longest(gaps: &[Option<f64>]) -> Option<f64> {
 
 /// The counts of the delivery check that either run has. They are compared as shares of the sent
 /// records. One that was 0 before is worse by any threshold.
-pub(super) fn delivery(
-    before: &TargetFigures,
-    after: &TargetFigures,
-    threshold: f64,
-) -> Vec<Change> {
-    let counts = |target: &TargetFigures| {
+pub(super) fn delivery(before: &TargetResult, after: &TargetResult, threshold: f64) -> Vec<Change> {
+    let counts = |target: &TargetResult| {
         let it = target.delivery;
         [
             ("unanswered", target.unanswered_records.unwrap_or(0)),
@@ -226,7 +222,7 @@ pub(super) fn delivery(
     };
     let change = |((figure, earlier), (_, later)): ((&'static str, u64), (&str, u64))| {
         let share =
-            |count: u64, target: &TargetFigures| count as f64 / target.delivery.sent.max(1) as f64;
+            |count: u64, target: &TargetResult| count as f64 / target.delivery.sent.max(1) as f64;
         let verdict = match share(later, after) / share(earlier, before) {
             ratio if ratio > 1.0 + threshold => Verdict::Worse,
             ratio if ratio < 1.0 - threshold => Verdict::Better,
@@ -246,12 +242,12 @@ pub(super) fn delivery(
     counts(before).into_iter().zip(counts(after)).filter_map(change).collect()
 }
 
-fn each(target: &TargetFigures, pick: fn(&RepetitionFigures) -> Option<f64>) -> Vec<Option<f64>> {
+fn each(target: &TargetResult, pick: fn(&Repetition) -> Option<f64>) -> Vec<Option<f64>> {
     target.repetitions.iter().map(pick).collect()
 }
 
 /// Each figure of which `target` has enough repetitions, by its name in `result.json`.
-pub(crate) fn estimates(target: &TargetFigures, seed: u64) -> BTreeMap<String, Estimate> {
+pub(crate) fn estimates(target: &TargetResult, seed: u64) -> BTreeMap<String, Estimate> {
     let estimate = |it: &Figure| bootstrap::median(&it.repetitions(target), seed);
     let of_backlog = BacklogFigure::ALL.into_iter().filter_map(|figure| {
         let values: Vec<f64> = target.backlog_reads(figure).into_iter().flatten().collect();
@@ -263,8 +259,8 @@ pub(crate) fn estimates(target: &TargetFigures, seed: u64) -> BTreeMap<String, E
 
 /// All figures that both targets have.
 pub(super) fn changes(
-    before: &TargetFigures,
-    after: &TargetFigures,
+    before: &TargetResult,
+    after: &TargetResult,
     threshold: f64,
 ) -> impl Iterator<Item = Change> {
     let has_backlog = before.has_backlog() || after.has_backlog();
@@ -279,13 +275,13 @@ pub(super) fn changes(
 }
 
 impl Figure {
-    fn change(&self, one: &TargetFigures, other: &TargetFigures, threshold: f64) -> Option<Change> {
+    fn change(&self, one: &TargetResult, other: &TargetResult, threshold: f64) -> Option<Change> {
         let Self { name, more_is_worse, format, .. } = *self;
         let values = [one, other].map(|it| ((self.whole)(it), (self.each)(it)));
         Metric { name, more_is_worse, format }.change(&other.name, values, threshold)
     }
 
-    fn repetitions(&self, target: &TargetFigures) -> Vec<f64> {
+    fn repetitions(&self, target: &TargetResult) -> Vec<f64> {
         usable((self.each)(target))
     }
 }

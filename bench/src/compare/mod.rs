@@ -14,7 +14,8 @@ pub use figure::{Change, Verdict};
 
 use crate::{
     report::TargetView,
-    result::{RunFigures, TargetFigures},
+    result::{RunResult, TargetResult},
+    scenario::Scenario,
 };
 
 /// Settings that differ beyond these are not listed.
@@ -37,11 +38,7 @@ impl Comparison {
     ///
     /// # Errors
     /// Why the two cannot be compared, in one line.
-    pub fn between(
-        earlier: &RunFigures,
-        later: &RunFigures,
-        threshold: f64,
-    ) -> Result<Self, String> {
+    pub fn between(earlier: &RunResult, later: &RunResult, threshold: f64) -> Result<Self, String> {
         if earlier.scenario != later.scenario {
             let (one, other) = (&earlier.scenario, &later.scenario);
             return Err(format!("the scenarios differ: {one} and {other}"));
@@ -101,9 +98,9 @@ impl Comparison {
     }
 }
 
-type Pair<'r> = (&'r TargetFigures, &'r TargetFigures);
+type Pair<'r> = (&'r TargetResult, &'r TargetResult);
 
-fn pairs<'r>(earlier: &'r RunFigures, later: &'r RunFigures) -> Result<Vec<Pair<'r>>, String> {
+fn pairs<'r>(earlier: &'r RunResult, later: &'r RunResult) -> Result<Vec<Pair<'r>>, String> {
     let (before, after) = (TargetView::all(&[earlier]), TargetView::all(&[later]));
     let alone = before.len() == 1 && after.len() == 1;
     let mut pairs = Vec::new();
@@ -121,25 +118,29 @@ fn pairs<'r>(earlier: &'r RunFigures, later: &'r RunFigures) -> Result<Vec<Pair<
 }
 
 /// The scenario settings that differ between the runs. The description is not a setting.
-fn other_settings(earlier: &RunFigures, later: &RunFigures) -> Vec<String> {
-    let lines = |run: &RunFigures| -> Vec<String> {
+fn other_settings(earlier: &RunResult, later: &RunResult) -> Vec<String> {
+    let lines = |run: &RunResult| -> Vec<String> {
         let lines = run.manifest.scenario_toml.lines().map(str::trim);
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
-        // Results from before these keys have their defaults without saying so.
-        let lines =
-            lines.filter(|line| !(line.starts_with("transaction_") && line.ends_with("= 0")));
-        let lines = lines.filter(|line| !["topics = 1", "faults = []"].contains(line));
         lines.filter(|line| !line.starts_with("description =")).map(str::to_owned).collect()
     };
     let (before, after) = (lines(earlier), lines(later));
+    let defaults = Scenario::default().to_toml();
     let only = |own: &[String], others: &[String], which: &str| -> Vec<String> {
-        let own = own.iter().filter(|line| !others.contains(line));
+        // A result that lacks a key ran with its default.
+        let has_key = |line: &str| others.iter().any(|it| key(it) == key(line));
+        let is_implied = |line: &str| !has_key(line) && defaults.lines().any(|it| it == line);
+        let own = own.iter().filter(|line| !others.contains(line) && !is_implied(line));
         own.map(|line| format!("only in the {which} run: {line}")).collect()
     };
     let mut notes = only(&before, &after, "first");
     notes.extend(only(&after, &before, "second"));
     notes.truncate(NOTES);
     notes
+}
+
+fn key(line: &str) -> Option<&str> {
+    line.split(" = ").next()
 }
 
 #[cfg(test)]

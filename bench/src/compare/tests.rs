@@ -1,29 +1,29 @@
 use super::*;
-use crate::result::{Delivery, FaultFigures, Gap, Latency, Manifest, RepetitionFigures};
+use crate::result::{Delivery, FaultResult, Gap, Latency, Manifest, Repetition};
 
 /// A run of one target with this p99 in each repetition.
-fn run(p99s_us: &[f64]) -> RunFigures {
-    let repetition = |us: &f64| RepetitionFigures {
+fn run(p99s_us: &[f64]) -> RunResult {
+    let repetition = |us: &f64| Repetition {
         throughput_records_per_s: 1_000.0,
         ack_p99_us: Some(*us),
-        ..RepetitionFigures::default()
+        ..Repetition::default()
     };
-    let target = TargetFigures {
+    let target = TargetResult {
         name: "millrace".to_owned(),
         valid: true,
         durability: "flushed".to_owned(),
         throughput_records_per_s: 1_000.0,
         ack_latency_us: Latency { p99: p99s_us.first().copied(), ..Latency::default() },
         repetitions: p99s_us.iter().map(repetition).collect(),
-        ..TargetFigures::default()
+        ..TargetResult::default()
     };
     let manifest = Manifest { scenario_toml: "rate = 1000\n".to_owned(), ..Manifest::default() };
-    RunFigures {
+    RunResult {
         valid: true,
         scenario: "small".to_owned(),
         manifest,
         targets: vec![target],
-        ..RunFigures::default()
+        ..RunResult::default()
     }
 }
 
@@ -69,7 +69,7 @@ fn what_says_nothing_about_the_other_is_refused() {
     invalid.targets[0].invalid_reason = Some("the requested rate was not sustained".to_owned());
     let mut others = good.clone();
     others.targets[0].name = "kafka".to_owned();
-    others.targets.push(TargetFigures { name: "other".to_owned(), ..others.targets[0].clone() });
+    others.targets.push(TargetResult { name: "other".to_owned(), ..others.targets[0].clone() });
     for (later, reason) in [
         (&other_scenario, "the scenarios differ: small and large"),
         (&invalid, "millrace in the second run is invalid: the requested rate was not sustained"),
@@ -86,6 +86,13 @@ fn a_reworded_description_is_not_reported_as_a_changed_setting() {
     later.manifest.scenario_toml += "description = \"New words.\"\n";
     let comparison = Comparison::between(&earlier, &later, 0.1).expect("of one scenario");
     assert_eq!(other_settings(&earlier, &later), Vec::<String>::new(), "{comparison}");
+}
+
+#[test]
+fn a_key_that_an_older_result_lacks_counts_as_its_default() {
+    let (earlier, mut later) = (run(&[100.0]), run(&[100.0]));
+    later.manifest.scenario_toml += "topics = 1\nheader = []\nkey_skew = 1.0\n";
+    assert_eq!(other_settings(&earlier, &later), ["only in the second run: key_skew = 1.0"]);
 }
 
 #[test]
@@ -111,7 +118,7 @@ fn delivery_fault_gaps_and_commits_are_compared() {
         let (target, longest_gap) =
             (&mut run.targets[0], Some(Gap { length_us: us, ..Gap::default() }));
         target.delivery = Delivery { sent: 1_000, duplicated, reordered: 5, ..Delivery::default() };
-        target.faults = vec![FaultFigures { longest_gap, ..FaultFigures::default() }];
+        target.faults = vec![FaultResult { longest_gap, ..FaultResult::default() }];
         target.commit_latency_us = Some(Latency { p99: Some(us), ..Latency::default() });
         run
     };

@@ -27,7 +27,7 @@ pub(crate) use ports::free_port;
 use crate::{
     accounting::local_port,
     result::Lineup,
-    scenario::{Driver, Workload},
+    scenario::{Driver, Scenario},
     settings::first_broken,
 };
 
@@ -51,7 +51,7 @@ impl Hosts {
     pub fn connect(
         options: &HostOptions,
         lineup: &Lineup,
-        scenario: &Workload,
+        scenario: &Scenario,
         go_on: &dyn Fn() -> bool,
     ) -> Result<Self> {
         check(options, lineup, scenario)?;
@@ -148,7 +148,7 @@ fn must_lead_here(options: &HostOptions, lineup: &Lineup) -> bool {
         || may_be_here && lineup.addresses().iter().any(|it| local_port(it).is_some())
 }
 
-fn check(options: &HostOptions, lineup: &Lineup, scenario: &Workload) -> Result<()> {
+fn check(options: &HostOptions, lineup: &Lineup, scenario: &Scenario) -> Result<()> {
     let HostOptions { hosts, worker_command_config: config, .. } = options;
     let has_workers = options.has_workers();
     let names_a_target = lineup.bootstrap_server.is_some() || !lineup.targets.is_empty();

@@ -3,8 +3,8 @@
 use crate::{
     quantity::{Parsed, Rate},
     report::units,
-    result::{Activity, CALM, EventFigure, EventStatus, TargetFigures, event_names},
-    scenario::Workload,
+    result::{Activity, CALM, EventFigure, EventStatus, TargetResult, event_names},
+    scenario::Scenario,
 };
 
 /// A figure of all events with one name. The worst of them counts.
@@ -57,7 +57,7 @@ impl OfEvent {
         Activity::named(self.event).is_some_and(Activity::has_data)
     }
 
-    pub fn is_in(self, scenario: &Workload) -> bool {
+    pub fn is_in(self, scenario: &Scenario) -> bool {
         scenario.faults.iter().any(|it| self.event == CALM || it.name() == self.event)
     }
 
@@ -65,7 +65,7 @@ impl OfEvent {
         self.figure == EventFigure::EndToEndP99
     }
 
-    pub fn measured(self, target: &TargetFigures) -> Option<f64> {
+    pub fn measured(self, target: &TargetResult) -> Option<f64> {
         self.figure.worst(target.events_named(self.event))
     }
 
@@ -74,7 +74,7 @@ impl OfEvent {
     }
 
     /// Why `target` lacks the figure, unless that is for lack of records.
-    pub fn why_missing(self, target: &TargetFigures) -> Option<String> {
+    pub fn why_missing(self, target: &TargetResult) -> Option<String> {
         let undone = target.events_named(self.event).find(|it| it.status != EventStatus::Done);
         undone.map(|it| format!("{} was not done: {}", it.name, it.outcome)).or_else(|| {
             (self.figure == EventFigure::Recovery)

@@ -141,7 +141,6 @@ pub struct Load {
 
 /// How the keys of a load are chosen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
 pub enum KeyDistribution {
     /// No keys
     #[default]
@@ -154,7 +153,6 @@ pub enum KeyDistribution {
 
 /// Further options of a [`Load`], which Kafka's producer perf test has.
 #[derive(Clone, Copy, Debug, Default, Args)]
-#[non_exhaustive]
 pub struct PerfOptions {
     /// With --as-kafka, also print the figures without so many first records of --records
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = quantity::count)]
@@ -201,28 +199,12 @@ pub fn is_compression_level(name: &str) -> bool {
 }
 
 impl Load {
-    /// Runs the load.
+    /// Runs the load. With `progress`, it prints lines in the format of Kafka's perf tests.
     ///
     /// # Errors
     /// When options contradict each other or the broker cannot be reached. Records that failed are
     /// counted in the report.
-    pub fn run(&self) -> Result<Report> {
-        self.run_with_progress(None)
-    }
-
-    /// Runs the load, and prints progress lines in the format of Kafka's perf tests meanwhile.
-    ///
-    /// # Errors
-    /// As for [`Self::run`].
-    pub fn run_with_progress(&self, progress: Option<Progress>) -> Result<Report> {
-        self.run_with(PerfOptions::default(), progress)
-    }
-
-    /// As [`Self::run_with_progress`], with further options.
-    ///
-    /// # Errors
-    /// As for [`Self::run`].
-    pub fn run_with(&self, options: PerfOptions, progress: Option<Progress>) -> Result<Report> {
+    pub fn run(&self, options: PerfOptions, progress: Option<Progress>) -> Result<Report> {
         self.validate()?;
         options.validate(self)?;
         let config = self.producer_config()?;

@@ -95,13 +95,6 @@ impl Report {
         ))
     }
 
-    /// The former name of [`Self::behind_schedule`].
-    #[deprecated(note = "renamed to `behind_schedule`")]
-    #[must_use]
-    pub fn unpunctual(&self) -> Option<String> {
-        self.behind_schedule()
-    }
-
     /// Which records are missing, or `None` when all arrived.
     #[must_use]
     pub fn incomplete(&self) -> Option<String> {

@@ -21,7 +21,6 @@ const TOPICS_AT_ONCE: usize = 1_000;
 
 /// What the user should know before the first record is written.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Preflight {
     /// How much will be written, as a sentence.
     pub volume: String,

@@ -7,7 +7,7 @@ use millrace_net::client::error::{ClientError, Result};
 use nix::sys::statvfs::statvfs;
 
 use super::Volume;
-use crate::{report::units, result::Lineup, scenario::Workload, target::nodes_of};
+use crate::{report::units, result::Lineup, scenario::Scenario, target::nodes_of};
 
 impl Lineup {
     /// The most nodes of a target that is started for the run.
@@ -17,7 +17,7 @@ impl Lineup {
 
     /// The least that each started node stores during the largest load of `scenario`. A load counts
     /// as nothing if compression, retention or the brokers' speed decide its size.
-    pub(crate) fn bytes_per_node(&self, scenario: &Workload) -> Result<f64> {
+    pub(crate) fn bytes_per_node(&self, scenario: &Scenario) -> Result<f64> {
         let (nodes, mut most) = (self.nodes() as f64, 0.0_f64);
         let keeps_all = |it: &String| nodes_of(it).is_some() && !target_may_shrink(it);
         let is_kept = self.targets.iter().any(keeps_all);
@@ -36,7 +36,7 @@ impl Lineup {
     }
 
     /// Fails if the nodes that are started in `folder` on this host cannot hold a load.
-    pub(crate) fn check_space(&self, scenario: &Workload, folder: &Path) -> Result<()> {
+    pub(crate) fn check_space(&self, scenario: &Scenario, folder: &Path) -> Result<()> {
         let needed = self.bytes_per_node(scenario)? * self.nodes() as f64;
         let space = folder.ancestors().find_map(|it| statvfs(it).ok());
         let free = space.map(|it| it.blocks_available() as f64 * it.fragment_size() as f64);

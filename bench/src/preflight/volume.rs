@@ -7,7 +7,7 @@ use millrace_net::client::error::Result;
 use crate::{
     arrivals::Pattern,
     report::units,
-    scenario::{Mode, Workload},
+    scenario::{Mode, Scenario},
 };
 
 /// The throughput with which the volume of a load without a rate is illustrated.
@@ -37,7 +37,7 @@ impl Volume {
     }
 
     /// Adds `count` loads. Fails if a trace cannot be read.
-    pub fn add(&mut self, load: &Workload, count: u32) -> Result<()> {
+    pub fn add(&mut self, load: &Scenario, count: u32) -> Result<()> {
         let (seconds, count) = (load.end().as_secs_f64(), f64::from(count));
         let records = match load.arrivals {
             Pattern::Ramp => load.ramp_from.midpoint(load.rate) * seconds,

@@ -21,7 +21,7 @@ pub use sizes::Sizes;
 use crate::{
     payload::{MIN_BYTES, Stamp},
     random::Random,
-    scenario::{Content, Workload},
+    scenario::{Content, Scenario},
     settings::{first_broken, setting},
 };
 
@@ -44,7 +44,7 @@ const PRODUCER_OFFSET: u64 = 7_919;
 const CACHED: usize = 2;
 
 /// Checks the settings that describe the records.
-pub fn validate(scenario: &Workload) -> Result<()> {
+pub fn validate(scenario: &Scenario) -> Result<()> {
     first_broken(&[
         ((0.0..=1.0).contains(&scenario.random_bytes_ratio), "--random-bytes-ratio must be 0 to 1"),
         ((0.0..=10.0).contains(&scenario.key_skew), "--key-skew must be 0 to 10"),
@@ -67,7 +67,7 @@ pub fn validate(scenario: &Workload) -> Result<()> {
 }
 
 /// An address after the name does not count, because two addresses can lead to one cluster.
-fn writes_to_payload_topic(scenario: &Workload) -> bool {
+fn writes_to_payload_topic(scenario: &Scenario) -> bool {
     let source = scenario.payload_topic.split('@').next().unwrap_or_default();
     let rest = source.strip_prefix(&scenario.topic).filter(|_| !scenario.topic.is_empty());
     let number = rest.and_then(|it| it.strip_prefix('-')?.parse::<u32>().ok());
@@ -91,7 +91,7 @@ struct Recipe {
 }
 
 impl Recipe {
-    fn of(scenario: &Workload) -> Result<Self> {
+    fn of(scenario: &Scenario) -> Result<Self> {
         let is_plain_noise =
             scenario.payload == Content::Random && scenario.compression_type == "none";
         Ok(Self {
@@ -113,7 +113,7 @@ pub struct Cache(Vec<(Recipe, Arc<Records>)>);
 
 impl Cache {
     /// The records of `scenario`, whose values are `samples` if it has a file or a topic.
-    pub fn records(&mut self, scenario: &Workload, samples: &[Vec<u8>]) -> Result<Arc<Records>> {
+    pub fn records(&mut self, scenario: &Scenario, samples: &[Vec<u8>]) -> Result<Arc<Records>> {
         let recipe = Recipe::of(scenario)?;
         first_broken(&[(
             recipe.sizes.is_some() || !samples.is_empty(),

@@ -2,12 +2,7 @@
 //!
 //! Invariant: no error, notice or result quotes a value.
 
-use std::{
-    collections::BTreeMap,
-    panic::{RefUnwindSafe, UnwindSafe},
-    path::Path,
-    sync::Arc,
-};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use millrace_engine::text::{escape_controls, has_extension};
 use millrace_net::client::error::{ClientError, Result};
@@ -20,7 +15,7 @@ use super::{
 use crate::{
     quantity::Parsed,
     result::Lineup,
-    scenario::{Overrides, Workload},
+    scenario::{Overrides, Scenario},
     security,
     target::nodes_of,
     templates::{Schemas, Templates},
@@ -35,7 +30,7 @@ const BYTES_FOR_COMPRESSION: usize = 1 << 20;
 /// The payload file, the payload topic, the value template and the schema of a load.
 type Source = [String; 4];
 
-fn source(it: &Workload) -> Source {
+fn source(it: &Scenario) -> Source {
     [&it.payload_file, &it.payload_topic, &it.value_template, &it.schema].map(Clone::clone)
 }
 
@@ -51,27 +46,13 @@ pub struct Samples {
     shape: Option<Shape>,
 }
 
-// Released code may rely on these. Templates never change, and a registry guards its own state.
-impl UnwindSafe for Samples {}
-impl RefUnwindSafe for Samples {}
-
 impl Samples {
     /// Reads the payload files of `scenario`, so that a bad one is refused before a broker starts.
-    ///
-    /// # Errors
-    /// With the file, the line and the cause.
-    pub fn of_files(scenario: &Workload) -> Result<Self> {
-        Self::of_files_and_schemas(scenario, None)
-    }
-
-    /// As [`Samples::of_files`], with the registry that encodes records and decodes replies.
+    /// `schemas` is the registry that encodes records and decodes replies.
     ///
     /// # Errors
     /// With the file or the schema, and the cause.
-    pub fn of_files_and_schemas(
-        scenario: &Workload,
-        schemas: Option<Arc<dyn Schemas>>,
-    ) -> Result<Self> {
+    pub fn of_files(scenario: &Scenario, schemas: Option<Arc<dyn Schemas>>) -> Result<Self> {
         let mut samples = Self { schemas, ..Self::default() };
         for (_, point) in &scenario.points()? {
             samples.templates(point)?;
@@ -83,11 +64,11 @@ impl Samples {
     }
 
     /// The templates of `scenario`, if it has records of its own.
-    pub(crate) fn templates(&mut self, scenario: &Workload) -> Result<Option<Arc<Templates>>> {
+    pub(crate) fn templates(&mut self, scenario: &Scenario) -> Result<Option<Arc<Templates>>> {
         if !scenario.has_own_records() {
             return Ok(None);
         }
-        let Workload { key_template, key_schema, csv_file, message, reply_topic, .. } = scenario;
+        let Scenario { key_template, key_schema, csv_file, message, reply_topic, .. } = scenario;
         let texts = [key_template, key_schema, csv_file, message, reply_topic, &scenario.r#match];
         let mut settings = Vec::from(source(scenario));
         settings.extend(texts.into_iter().chain(&scenario.header).cloned());
@@ -106,8 +87,8 @@ impl Samples {
     /// The first `count` records of `scenario` as lines for a terminal, if it has templates.
     ///
     /// # Errors
-    /// As [`Samples::of_files_and_schemas`].
-    pub fn preview(&mut self, scenario: &Workload, count: usize) -> Result<Vec<String>> {
+    /// As [`Samples::of_files`].
+    pub fn preview(&mut self, scenario: &Scenario, count: usize) -> Result<Vec<String>> {
         let first = scenario.points()?.into_iter().next();
         let templates = first.map(|it| self.templates(&it.1)).transpose()?.flatten();
         templates.map_or(Ok(Vec::new()), |it| it.preview(count))
@@ -117,7 +98,7 @@ impl Samples {
     ///
     /// # Errors
     /// If the topic cannot be read.
-    pub fn complete(&mut self, scenario: &mut Workload, lineup: &Lineup) -> Result<()> {
+    pub fn complete(&mut self, scenario: &mut Scenario, lineup: &Lineup) -> Result<()> {
         let is_started = lineup.targets.first().is_some_and(|it| nodes_of(it).is_some());
         if !is_started || scenario.payload_topic.contains('@') {
             self.values(scenario, lineup.addresses().first().map_or("", String::as_str))?;
@@ -135,7 +116,7 @@ impl Samples {
     /// If a target cannot be reached.
     pub fn copy_shape(
         &self,
-        scenario: &mut Workload,
+        scenario: &mut Scenario,
         flags: &Overrides,
         lineup: &Lineup,
     ) -> Result<Option<(String, usize)>> {
@@ -158,7 +139,7 @@ impl Samples {
         if flags.leave_open(scenario, "replication_factor") {
             scenario.replication_factor = i16::try_from(replicas).unwrap_or(-1);
         }
-        let Workload { keys, key_skew, partitions, replication_factor, .. } = scenario;
+        let Scenario { keys, key_skew, partitions, replication_factor, .. } = scenario;
         let notice = format!(
             "--payload-topic has about {} keys, {} partitions and a replication factor of {}; the \
              load has --keys {keys} --key-skew {key_skew} --partitions {partitions} \
@@ -170,7 +151,7 @@ impl Samples {
 
     /// The values of `scenario`, or none if it generates them. Its topic is at `servers`, unless it
     /// has an address.
-    pub(crate) fn values(&mut self, scenario: &Workload, servers: &str) -> Result<&[Vec<u8>]> {
+    pub(crate) fn values(&mut self, scenario: &Scenario, servers: &str) -> Result<&[Vec<u8>]> {
         if !scenario.has_samples() {
             return Ok(&[]);
         }
@@ -204,7 +185,7 @@ impl Samples {
     }
 
     /// The mean length of the values of `scenario`, once they have been read.
-    pub(crate) fn mean_bytes(&self, scenario: &Workload) -> Option<usize> {
+    pub(crate) fn mean_bytes(&self, scenario: &Scenario) -> Option<usize> {
         let values = self.sources.get(&source(scenario))?;
         values.iter().map(Vec::len).sum::<usize>().checked_div(values.len())
     }

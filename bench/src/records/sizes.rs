@@ -8,7 +8,7 @@ use crate::{
     payload::MIN_BYTES,
     quantity::{self, Parsed},
     random::Random,
-    scenario::{Content, Workload},
+    scenario::{Content, Scenario},
 };
 
 /// The most bytes of values that a distribution may need to have its rarest size once.
@@ -40,7 +40,7 @@ fn class(text: &str) -> Parsed<Class> {
 
 impl Sizes {
     /// Those of `scenario`; fails if they are malformed or too small for its payload.
-    pub fn of(scenario: &Workload) -> Result<Self> {
+    pub fn of(scenario: &Scenario) -> Result<Self> {
         let (text, size) = (&scenario.record_sizes, scenario.record_size_bytes);
         let refused = |cause: &str| {
             let flag = if text.is_empty() {

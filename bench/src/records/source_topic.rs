@@ -14,7 +14,7 @@ use millrace_net::client::{
 };
 
 use super::SKEWED_KEYS_MAX;
-use crate::{scenario::Workload, security, topic::offset_ranges};
+use crate::{scenario::Scenario, security, topic::offset_ranges};
 
 /// The most partitions that are sampled, and the most records and bytes of all of them.
 const PARTITIONS_MAX: usize = 64;
@@ -34,7 +34,7 @@ pub struct Shape {
 }
 
 /// Reads the newest values. The topic is at `servers`, unless it has an address.
-pub fn read(scenario: &Workload, servers: &str) -> Result<(Vec<Vec<u8>>, Shape)> {
+pub fn read(scenario: &Scenario, servers: &str) -> Result<(Vec<Vec<u8>>, Shape)> {
     let (name, servers) =
         scenario.payload_topic.split_once('@').unwrap_or((&scenario.payload_topic, servers));
     let mut admin = security::admin(servers, &scenario.consumer_security().build()?)?;

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use super::*;
 
-fn records(scenario: &Workload) -> Arc<Records> {
+fn records(scenario: &Scenario) -> Arc<Records> {
     Cache::default().records(scenario, &[]).expect("a valid scenario")
 }
 
@@ -24,7 +24,7 @@ fn json_is_valid_at_every_length() {
 #[test]
 fn a_ratio_leaves_the_rest_of_a_value_zero_and_the_stamp_is_in_front() {
     let load =
-        Workload { random_bytes_ratio: 0.25, header: vec!["a=b=c".into()], ..Workload::default() };
+        Scenario { random_bytes_ratio: 0.25, header: vec!["a=b=c".into()], ..Scenario::default() };
     let mut stamper = Stamper::new(records(&load), 7);
     let (key, value, headers) = stamper.record(stamp(5));
     assert_eq!((key, Stamp::read(7, value)), (None, Some(stamp(5))));
@@ -34,7 +34,7 @@ fn a_ratio_leaves_the_rest_of_a_value_zero_and_the_stamp_is_in_front() {
 
 #[test]
 fn sizes_have_their_weights_and_bad_ones_are_refused() {
-    let load = |text: &str| Workload { record_sizes: text.into(), ..Workload::default() };
+    let load = |text: &str| Scenario { record_sizes: text.into(), ..Scenario::default() };
     let sizes = Sizes::of(&load("200:70,1k-4k:25%,64k:5")).expect("valid");
     let lengths = sizes.draw(POOL_BYTES, &mut Random::new(1));
     let share =
@@ -51,7 +51,7 @@ fn sizes_have_their_weights_and_bad_ones_are_refused() {
 
 #[test]
 fn skewed_keys_follow_zipfs_law() {
-    let records = records(&Workload { keys: 3, key_skew: 1.0, ..Workload::default() });
+    let records = records(&Scenario { keys: 3, key_skew: 1.0, ..Scenario::default() });
     let count = |key| (0..110_000).filter(|at| records.key(stamp(*at)) == Some(key)).count();
     for (key, expected) in [(0, 60_000), (1, 30_000), (2, 20_000)] {
         assert!(count(key).abs_diff(expected) < 700, "key {key}: {}", count(key));

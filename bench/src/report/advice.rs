@@ -16,7 +16,7 @@ use crate::{
         client_name,
         judge::{self, cpu_us, latency_us},
     },
-    result::{Advice, Fit, Phase, Preference, Recommendation, TargetFigures},
+    result::{Advice, Fit, Phase, Preference, Recommendation, TargetResult},
 };
 
 const PRICE: &str = "The price of acks=all";
@@ -27,7 +27,7 @@ pub struct Winner<'w, 'r> {
     pub series: &'w Series<'r>,
     pub advice: &'r Advice,
     pub best: &'r Recommendation,
-    pub point: &'r TargetFigures,
+    pub point: &'r TargetResult,
 }
 
 /// Those of all targets, the safest `acks` of each first.
@@ -38,7 +38,7 @@ pub fn winners<'w, 'r>(all: &'w [Series<'r>]) -> Vec<Winner<'w, 'r>> {
         let Some(advice) = &run.advice else { continue };
         for best in &advice.recommendations {
             let is_own =
-                |point: &&TargetFigures| series.points.iter().any(|it| std::ptr::eq(*it, *point));
+                |point: &&TargetResult| series.points.iter().any(|it| std::ptr::eq(*it, *point));
             let point = run.targets.get(best.point).filter(is_own);
             winners.extend(point.map(|point| Winner { series, advice, best, point }));
         }
@@ -46,7 +46,7 @@ pub fn winners<'w, 'r>(all: &'w [Series<'r>]) -> Vec<Winner<'w, 'r>> {
     winners
 }
 
-fn verdict(fit: Fit, point: &TargetFigures) -> &'static str {
+fn verdict(fit: Fit, point: &TargetResult) -> &'static str {
     match fit {
         Fit::Meets => "keeps the limit",
         Fit::Barely => "barely keeps the limit",
@@ -94,7 +94,7 @@ impl<'r> Winner<'_, 'r> {
     /// The recommended settings other than `acks`.
     pub fn choices(&self) -> String {
         let mut choices = sweep::without(&self.settings(), &[ACKS]);
-        let buffer = |it: &'r TargetFigures| it.client.get(BUFFER);
+        let buffer = |it: &'r TargetResult| it.client.get(BUFFER);
         let present = self.present().and_then(buffer);
         let raised = buffer(self.point).filter(|it| present.is_some_and(|old| old != *it));
         if let Some(bytes) = raised.filter(|_| sweep::value(&choices, BUFFER).is_none()) {
@@ -104,13 +104,13 @@ impl<'r> Winner<'_, 'r> {
     }
 
     /// The point of the present settings, unless they are the recommended ones.
-    fn present(&self) -> Option<&'r TargetFigures> {
+    fn present(&self) -> Option<&'r TargetResult> {
         let at = self.best.present_point.filter(|_| !self.best.is_present())?;
         self.series.view.run.targets.get(at)
     }
 
     /// How `point` was measured.
-    fn runs(&self, point: &TargetFigures) -> String {
+    fn runs(&self, point: &TargetResult) -> String {
         if point.phase == Some(Phase::Continuous) {
             let driver = point.client.get("driver").map_or("an unknown client", |it| it);
             return format!("{}\u{a0}s with {driver}", self.advice.question.confirm_duration_s);
@@ -140,17 +140,17 @@ impl<'r> Winner<'_, 'r> {
         units::duration(latency_us(self.point).median)
     }
 
-    fn maximum(&self, of: &TargetFigures) -> String {
+    fn maximum(&self, of: &TargetResult) -> String {
         units::or_missing(self.saturated(of).map(|it| it.throughput_records_per_s), units::short)
     }
 
     /// The valid run at the maximum rate that has the settings of `of`.
-    fn saturated(&self, of: &TargetFigures) -> Option<&TargetFigures> {
+    fn saturated(&self, of: &TargetResult) -> Option<&TargetResult> {
         self.series.find(Some(Phase::Maximum), &sweep::settings(of)).filter(|it| it.valid)
     }
 
     /// Names the client that measured the maximum, if another client measured `point`.
-    fn maximum_note(&self, point: &TargetFigures) -> Option<Element> {
+    fn maximum_note(&self, point: &TargetResult) -> Option<Element> {
         let driver = self.saturated(point)?.client.get("driver")?;
         (point.client.get("driver") != Some(driver)).then(|| {
             let note = format!("The maximum was measured with another client, {driver}.");
@@ -189,10 +189,10 @@ impl<'r> Winner<'_, 'r> {
     fn gain(&self) -> Option<String> {
         let present = self.present()?;
         let own = self.series.find(present.phase, &self.settings())?;
-        let both = |of: fn(&TargetFigures) -> f64| {
+        let both = |of: fn(&TargetResult) -> f64| {
             format!("from {} to {}", units::duration(of(present)), units::duration(of(own)))
         };
-        let ratio = |it: &TargetFigures| Some(it.stored_batches.as_ref()?.stored_ratio);
+        let ratio = |it: &TargetResult| Some(it.stored_batches.as_ref()?.stored_ratio);
         let bytes = ratio(own)
             .zip(ratio(present))
             .filter(|_| self.advice.question.prefer == Preference::Bytes);
@@ -231,7 +231,7 @@ impl<'r> Winner<'_, 'r> {
     }
 
     /// The points that differ from the base only in the setting `name`, with its values.
-    fn along(&self, name: &str) -> Vec<(String, &'r TargetFigures)> {
+    fn along(&self, name: &str) -> Vec<(String, &'r TargetResult)> {
         let (base, axes) =
             (sweep::parsed(&self.advice.base), sweep::axes(self.series.points.iter().copied()));
         let values = axes.into_iter().filter(|it| it.0 == name).flat_map(|it| it.1);
@@ -255,7 +255,7 @@ impl<'r> Winner<'_, 'r> {
     fn lingering(&self) -> Option<String> {
         let points = self.along(LINGER);
         let [(from, first), .., (to, last)] = &points[..] else { return None };
-        let change = |of: fn(&TargetFigures) -> f64, format: fn(f64) -> String| {
+        let change = |of: fn(&TargetResult) -> f64, format: fn(f64) -> String| {
             format!("from {} to {}", format(of(first)), format(of(last)))
         };
         Some(format!(
@@ -274,7 +274,7 @@ impl<'r> Winner<'_, 'r> {
     fn compression(&self) -> Option<String> {
         let points = self.along(CODEC);
         let plain = points.iter().find(|it| it.0 == "none")?.1;
-        let ratio = |it: &TargetFigures| {
+        let ratio = |it: &TargetResult| {
             Some(
                 it.stored_batches.as_ref()?.stored_ratio
                     / plain.stored_batches.as_ref()?.stored_ratio,
@@ -294,7 +294,7 @@ impl<'r> Winner<'_, 'r> {
     /// Whether CPU time is the reason to leave present settings that keep the limit too.
     fn saves_cpu(&self) -> bool {
         let question = self.advice.question;
-        let is_dearer = |present: &TargetFigures| {
+        let is_dearer = |present: &TargetResult| {
             judge::fit(present, question) != Fit::Misses
                 && cpu_us(present).median > cpu_us(self.point).median
         };
@@ -304,7 +304,7 @@ impl<'r> Winner<'_, 'r> {
     }
 
     /// A card with the figures of `point`, and the `lines` of its settings.
-    fn figures(&self, heading: Element, point: &TargetFigures, lines: &str) -> Element {
+    fn figures(&self, heading: Element, point: &TargetResult, lines: &str) -> Element {
         let batches = point.stored_batches.as_ref();
         let other = match self.best.acks.as_str() {
             "0" => ("p99 until sent", point.ack_latency_us.p99),
@@ -438,7 +438,7 @@ fn answer(safest: &Winner<'_, '_>, weaker: &[Winner<'_, '_>]) -> Element {
     ])
 }
 
-fn replication(point: &TargetFigures) -> String {
+fn replication(point: &TargetResult) -> String {
     let factor = point.topic.get("replication.factor").map_or("unknown", |it| it);
     let fsync = match point.topic.get("flush.messages").map(String::as_str) {
         Some("1") => ", fsync before each acknowledgement",

@@ -7,10 +7,10 @@ use super::{
     target_view::{TargetView, durability},
     trend, units,
 };
-use crate::result::{BacklogFigure, FaultKind, RunFigures, TargetFigures};
+use crate::result::{BacklogFigure, FaultKind, RunResult, TargetResult};
 
 /// What was measured, whether it counts, and what came out, in a sentence.
-pub fn heading(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
+pub fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
     let first = runs[0];
     let mut loads: Vec<&str> = runs.iter().map(|run| run.manifest.load.as_str()).collect();
     loads.dedup();
@@ -38,7 +38,7 @@ pub fn heading(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
     let whole = runs
         .iter()
         .filter(|run| !run.valid && run.targets.iter().all(|it| it.valid || it.point.is_some()));
-    let invalid = |run: &&RunFigures| {
+    let invalid = |run: &&RunResult| {
         let reason = run.invalid_reason.as_deref().unwrap_or("no reason given");
         warning("This run is invalid:", reason)
     };
@@ -66,7 +66,7 @@ pub fn heading(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
 }
 
 /// The brokers and the replicas of the targets, with their names if they differ.
-pub fn clusters(runs: &[&RunFigures]) -> Option<String> {
+pub fn clusters(runs: &[&RunResult]) -> Option<String> {
     let mut all: Vec<(&str, String)> = Vec::new();
     for target in runs.iter().flat_map(|run| &run.targets) {
         let brokers = target.broker.get("brokers")?;
@@ -90,7 +90,7 @@ pub fn clusters(runs: &[&RunFigures]) -> Option<String> {
 const MISSES_SHOWN: usize = 6;
 
 /// The name of the scenario, or else what the run is about.
-pub fn title(run: &RunFigures) -> String {
+pub fn title(run: &RunResult) -> String {
     if let Some(advice) = &run.advice {
         return advice::question(advice);
     }
@@ -185,7 +185,7 @@ pub fn card(view: &TargetView<'_>) -> Element {
 
 /// The gaps of the `other` kinds of faults and of the hand-backs, and the delivery check.
 fn fault_facts(
-    target: &TargetFigures,
+    target: &TargetResult,
     others: &[(FaultKind, Option<f64>)],
 ) -> Vec<(&'static str, String)> {
     let duration = |value| units::or_missing(value, units::duration);

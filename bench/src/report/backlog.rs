@@ -5,7 +5,7 @@ use super::{
     target_view::TargetView,
     units,
 };
-use crate::result::{BacklogFigure, TargetFigures};
+use crate::result::{BacklogFigure, TargetResult};
 
 /// Whether there are targets, and all of them read a backlog.
 pub fn is_all(views: &[TargetView<'_>]) -> bool {
@@ -33,17 +33,17 @@ fn text(figure: BacklogFigure, value: Option<f64>) -> String {
 }
 
 /// The median of a figure, with its unit.
-pub fn median(target: &TargetFigures, figure: BacklogFigure) -> String {
+pub fn median(target: &TargetResult, figure: BacklogFigure) -> String {
     text(figure, target.backlog_median(figure))
 }
 
 /// The value of a figure in the repetition at index `at`.
-pub fn value(target: &TargetFigures, figure: BacklogFigure, at: usize) -> Option<f64> {
+pub fn value(target: &TargetResult, figure: BacklogFigure, at: usize) -> Option<f64> {
     target.backlog_reads(figure).get(at).copied().flatten()
 }
 
 /// The number of repetitions of a target that read a backlog, and 0 for any other.
-pub fn repetitions(target: &TargetFigures) -> usize {
+pub fn repetitions(target: &TargetResult) -> usize {
     if target.has_backlog() { target.backlog_reads(BacklogFigure::BytesPerS).len() } else { 0 }
 }
 
@@ -82,7 +82,7 @@ pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
 }
 
 /// The medians other than the rate, for a target's card.
-pub fn facts(target: &TargetFigures) -> Vec<(&'static str, String)> {
+pub fn facts(target: &TargetResult) -> Vec<(&'static str, String)> {
     let others = BacklogFigure::ALL.into_iter().filter(|it| *it != BacklogFigure::BytesPerS);
     let mut facts: Vec<_> = others.map(|it| (title(it), median(target, it))).collect();
     facts.push(("records lost", units::checked(target.checked(target.delivery.lost))));

@@ -9,8 +9,8 @@ use super::{
 };
 use crate::{
     advice::judge::settings_of,
-    result::{RunFigures, TargetFigures},
-    scenario::Workload,
+    result::{RunResult, TargetResult},
+    scenario::Scenario,
     spread::Spread,
 };
 
@@ -25,7 +25,7 @@ const DISK_NOTE: &str = "If neither was full, the disk is the bottleneck if it h
     cache do not count, so a short load understates the figure of a broker that does not fsync.";
 
 /// A title, a figure, and the small print below it.
-type Column = (&'static str, fn(&TargetFigures) -> String, fn(&TargetFigures) -> Option<String>);
+type Column = (&'static str, fn(&TargetResult) -> String, fn(&TargetResult) -> Option<String>);
 
 const COLUMNS: [Column; 5] = [
     (
@@ -70,7 +70,7 @@ const DISK_COLUMN: Column = (
     |it| Some(format!("disk {} busy", percent(it.capacity?.disk_busy_share?))),
 );
 
-fn disk_bytes(target: &TargetFigures) -> Option<f64> {
+fn disk_bytes(target: &TargetResult) -> Option<f64> {
     target.capacity?.disk_bytes_per_acknowledged_byte
 }
 
@@ -96,14 +96,14 @@ fn range(values: impl Iterator<Item = f64>, format: fn(f64) -> String) -> Option
     (lowest < highest).then(|| format!("{} to {}", format(lowest), format(highest)))
 }
 
-fn busy(target: &TargetFigures) -> Option<String> {
+fn busy(target: &TargetResult) -> Option<String> {
     let capacity = target.capacity?;
     let core = units::or_missing(capacity.broker_core_load, percent);
     Some(format!("core {core}, client {}", percent(capacity.client_busy_share)))
 }
 
 /// Whether all loads of `runs` had shaped batches.
-pub fn is_all(runs: &[&RunFigures]) -> bool {
+pub fn is_all(runs: &[&RunResult]) -> bool {
     runs.iter()
         .all(|run| !run.targets.is_empty() && run.targets.iter().all(|it| it.capacity.is_some()))
 }
@@ -129,7 +129,7 @@ pub fn sections(all: &[Series<'_>]) -> Element {
     while let Some(&TargetView { run, target, .. }) = rest.first() {
         let settings = settings_of(target);
         let views = Vec::from_iter(rest.extract_if(.., |it| settings_of(it.target) == settings));
-        let load = Workload::parse("", &run.manifest.scenario_toml).and_then(|it| it.at(settings));
+        let load = Scenario::parse("", &run.manifest.scenario_toml).and_then(|it| it.at(settings));
         let shape = load.map(|it| it.describe_shape()).unwrap_or_default();
         let title = if settings.is_empty() { "Result".to_owned() } else { settings.join(" ") };
         sections =

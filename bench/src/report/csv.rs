@@ -4,13 +4,11 @@
 use millrace_engine::text::csv_cell;
 
 use super::{backlog, faults::gap_us, sweep, target_view::TargetView};
-use crate::result::{
-    BacklogFigure, FaultFigures, Latency, RunFigures, TargetFigures, hand_back_name,
-};
+use crate::result::{BacklogFigure, FaultResult, Latency, RunResult, TargetResult, hand_back_name};
 
 /// Writes the table, its names in the first line.
-pub fn render_csv(runs: &[RunFigures]) -> String {
-    let runs: Vec<&RunFigures> = runs.iter().collect();
+pub fn render_csv(runs: &[RunResult]) -> String {
+    let runs: Vec<&RunResult> = runs.iter().collect();
     let views = TargetView::all(&runs);
     let faults = views.iter().map(|it| it.target.faults.len()).max().unwrap_or(0);
     let reads = views.iter().map(|it| backlog::repetitions(it.target)).max().unwrap_or(0);
@@ -23,7 +21,7 @@ pub fn render_csv(runs: &[RunFigures]) -> String {
         }
     }
     let with_faults = |view: &TargetView<'_>| {
-        let gap = |at| view.target.hand_back_gap_us(at).map(|us| us.to_string());
+        let gap = |at: usize| Some(view.target.faults.get(at)?.hand_back_gap_us?.to_string());
         let hand_backs = (0..faults).map(|at| (hand_back_name(at), gap(at).unwrap_or_default()));
         let faults = (0..faults).flat_map(|at| fault(at + 1, view.target.faults.get(at)));
         let backlog = backlog_reads(view.target, reads);
@@ -86,7 +84,7 @@ fn row(view: &TargetView<'_>) -> Vec<(String, String)> {
 
 /// The columns that release 0.4.0 added, which come last so that no other one moves: a column for
 /// each setting among `names`, and further figures.
-fn added(target: &TargetFigures, names: &[String]) -> Vec<(String, String)> {
+fn added(target: &TargetResult, names: &[String]) -> Vec<(String, String)> {
     let settings = sweep::settings(target);
     let setting = |name: &String| {
         let value =
@@ -117,7 +115,7 @@ fn added(target: &TargetFigures, names: &[String]) -> Vec<(String, String)> {
 }
 
 /// The columns that a table has only if a load measured an application.
-fn application(target: &TargetFigures) -> Vec<(String, String)> {
+fn application(target: &TargetResult) -> Vec<(String, String)> {
     let count = |count: Option<u64>| count.map(|it| it.to_string());
     let figures = [
         ("unanswered_records", count(target.unanswered_records)),
@@ -149,8 +147,8 @@ fn latency(name: &str, latency: Option<&Latency>) -> Vec<(String, String)> {
 }
 
 /// The columns of fault `number`, which are empty for a target with fewer faults.
-fn fault(number: usize, fault: Option<&FaultFigures>) -> Vec<(String, String)> {
-    let none = FaultFigures::default();
+fn fault(number: usize, fault: Option<&FaultResult>) -> Vec<(String, String)> {
+    let none = FaultResult::default();
     let it = fault.unwrap_or(&none);
     let given = |value: Option<f64>| value.map_or_else(String::new, |it| it.to_string());
     let cells = [
@@ -173,7 +171,7 @@ fn fault(number: usize, fault: Option<&FaultFigures>) -> Vec<(String, String)> {
 }
 
 /// The medians of the read of a backlog, and then the figures of so many `repetitions`.
-fn backlog_reads(target: &TargetFigures, repetitions: usize) -> Vec<(String, String)> {
+fn backlog_reads(target: &TargetResult, repetitions: usize) -> Vec<(String, String)> {
     let given = |value: Option<f64>| value.map_or_else(String::new, |it| it.to_string());
     let medians = BacklogFigure::ALL.map(|it| (it.key().into(), given(target.backlog_median(it))));
     let each = (0..repetitions).flat_map(|at| {

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     advice::judge::{cpu_us, latency_us, records_per_s},
-    result::{Phase, TargetFigures},
+    result::{Phase, TargetResult},
     spread::Spread,
 };
 
@@ -23,7 +23,7 @@ const FIGURE_PX: f64 = 15.0;
 pub struct Measure {
     title: String,
     phase: Option<Phase>,
-    of: fn(&TargetFigures) -> Spread,
+    of: fn(&TargetResult) -> Spread,
     format: fn(f64) -> String,
     limit: Option<f64>,
     is_latency: bool,

@@ -9,7 +9,7 @@ use super::{
     target_view::TargetView,
     timeline, units,
 };
-use crate::result::{FaultDelivery, FaultFigures, FaultKind, SecondFigures, TargetFigures};
+use crate::result::{FaultDelivery, FaultKind, FaultResult, Second, TargetResult};
 
 /// The width of a letter of a label, to decide whether the label fits.
 const LETTER_PX: f64 = 7.5;
@@ -44,7 +44,7 @@ pub fn are_present(views: &[TargetView<'_>]) -> bool {
 }
 
 /// The longest gap in microseconds for each kind of fault that `target` had.
-pub fn longest_gaps(target: &TargetFigures) -> Vec<(FaultKind, Option<f64>)> {
+pub fn longest_gaps(target: &TargetResult) -> Vec<(FaultKind, Option<f64>)> {
     let longest = |kind: FaultKind| {
         let mut faults = target.faults.iter().filter(|it| it.kind == kind).peekable();
         faults.peek()?;
@@ -54,13 +54,13 @@ pub fn longest_gaps(target: &TargetFigures) -> Vec<(FaultKind, Option<f64>)> {
 }
 
 /// The length of a fault's longest gap in microseconds.
-pub fn gap_us(fault: &FaultFigures) -> Option<f64> {
+pub fn gap_us(fault: &FaultResult) -> Option<f64> {
     fault.longest_gap.map(|gap| gap.length_us)
 }
 
 /// The longest gap in microseconds at any hand-back of leadership.
-pub fn longest_hand_back_us(target: &TargetFigures) -> Option<f64> {
-    (0..target.faults.len()).filter_map(|at| target.hand_back_gap_us(at)).reduce(f64::max)
+pub fn longest_hand_back_us(target: &TargetResult) -> Option<f64> {
+    target.faults.iter().filter_map(|it| it.hand_back_gap_us).reduce(f64::max)
 }
 
 /// Adds a sentence that has the gap of each target after `start`, unless there is no gap.
@@ -119,15 +119,15 @@ pub fn caveats(view: &TargetView<'_>) -> Vec<String> {
 
 /// One line for each fault of a target, for a terminal.
 pub fn lines(view: &TargetView<'_>) -> Vec<String> {
-    let line = |(at, fault): (usize, &FaultFigures)| {
+    let line = |fault: &FaultResult| {
         let FaultDelivery { acknowledged, lost, duplicated, reordered, failed, .. } =
             fault.delivery;
         let [lost, duplicated, reordered] = [lost, duplicated, reordered].map(|it| {
             view.target.checked(it).map_or_else(|| units::checked(None), |_| it.to_string())
         });
         let gap = gap_us(fault).map(|us| units::duration(us) + " without acknowledgements");
-        let hand_back = view.target.hand_back_gap_us(at);
-        let hand_back = hand_back.map(|us| format!("; {} at the hand-back", units::duration(us)));
+        let hand_back =
+            fault.hand_back_gap_us.map(|us| format!("; {} at the hand-back", units::duration(us)));
         format!(
             "{}: {} at {}: {}; {} acknowledged, {lost} lost, {duplicated} \
              duplicated, {reordered} reordered, {failed} failed{}",
@@ -139,10 +139,10 @@ pub fn lines(view: &TargetView<'_>) -> Vec<String> {
             hand_back.unwrap_or_default(),
         )
     };
-    view.target.faults.iter().enumerate().map(line).chain(caveats(view)).collect()
+    view.target.faults.iter().map(line).chain(caveats(view)).collect()
 }
 
-fn title(fault: &FaultFigures, target: &TargetFigures) -> String {
+fn title(fault: &FaultResult, target: &TargetResult) -> String {
     let title = format!("{} node {}", fault.kind.name(), fault.node);
     match target.repetitions.len() {
         0 | 1 => title,
@@ -155,15 +155,15 @@ fn seconds(seconds: f64) -> String {
 }
 
 /// Each fault with the second at which its repetition starts on the time axis.
-fn placed(target: &TargetFigures) -> Vec<(&FaultFigures, f64)> {
-    let start = |it: &FaultFigures| timeline::start_of(target, it.repetition);
+fn placed(target: &TargetResult) -> Vec<(&FaultResult, f64)> {
+    let start = |it: &FaultResult| timeline::start_of(target, it.repetition);
     target.faults.iter().filter_map(|it| Some((it, start(it)?))).collect()
 }
 
 /// A vertical line at the start of each fault of a target.
 pub fn marks(view: &TargetView<'_>, frame: &Frame, across: &Axis) -> Vec<Element> {
     let (bottom, top) = frame.upwards();
-    let mark = |(fault, start): (&FaultFigures, f64)| {
+    let mark = |(fault, start): (&FaultResult, f64)| {
         let x = across.place(start + fault.at_s);
         element("g").with("class", view.tint).child(line("fault", (x, top), (x, bottom)))
     };
@@ -203,7 +203,7 @@ fn timeline(view: &TargetView<'_>, all: &[TargetView<'_>], size: Size) -> Elemen
     let longest = all.iter().map(|it| it.target.seconds.len()).max().unwrap_or(0);
     let across = Axis::time(longest as f64, frame.across(), 52.0);
     let faults = placed(view.target);
-    let rate = |second: &SecondFigures| Some(second.acknowledged_records as f64);
+    let rate = |second: &Second| Some(second.acknowledged_records as f64);
     let points = timeline::points(&view.target.seconds, &rate).into_iter();
     let points: Vec<_> =
         points.map(|(at, rate)| Some((across.place(at), up.place(rate?)))).collect();
@@ -223,7 +223,7 @@ fn timeline(view: &TargetView<'_>, all: &[TargetView<'_>], size: Size) -> Elemen
 }
 
 /// Shades the time in which the node was down, and the time in which it caught up.
-fn bands((fault, start): (&FaultFigures, f64), frame: &Frame, across: &Axis) -> [Element; 2] {
+fn bands((fault, start): (&FaultResult, f64), frame: &Frame, across: &Axis) -> [Element; 2] {
     let (bottom, top) = frame.upwards();
     let place = |at: Option<f64>| across.place(start + at.unwrap_or(f64::MAX));
     let began = place(Some(fault.at_s));
@@ -237,9 +237,9 @@ fn bands((fault, start): (&FaultFigures, f64), frame: &Frame, across: &Axis) -> 
 
 /// Above the plot: a bar for each fault's longest gap, its length, and the fault's name. Faults too
 /// close for a label each share one, which has their longest gap.
-fn annotations(faults: &[(&FaultFigures, f64)], frame: &Frame, across: &Axis) -> Vec<Element> {
+fn annotations(faults: &[(&FaultResult, f64)], frame: &Frame, across: &Axis) -> Vec<Element> {
     let mut drawn = Vec::new();
-    let mut groups: Vec<(f64, Vec<&FaultFigures>)> = Vec::new();
+    let mut groups: Vec<(f64, Vec<&FaultResult>)> = Vec::new();
     for (fault, start) in faults {
         if let Some(gap) = fault.longest_gap {
             let from = across.place(start + gap.from_s);
@@ -260,7 +260,7 @@ fn annotations(faults: &[(&FaultFigures, f64)], frame: &Frame, across: &Axis) ->
     drawn
 }
 
-fn caption(group: &[&FaultFigures]) -> [String; 2] {
+fn caption(group: &[&FaultResult]) -> [String; 2] {
     let name = match group {
         [one] => format!("{} {}", one.kind.name(), one.node),
         [first, ..] if group.iter().all(|it| it.kind == first.kind) => {
@@ -272,7 +272,7 @@ fn caption(group: &[&FaultFigures]) -> [String; 2] {
     [name, units::or_missing(longest, units::duration)]
 }
 
-fn caption_px(group: &[&FaultFigures]) -> f64 {
+fn caption_px(group: &[&FaultResult]) -> f64 {
     let letters = caption(group).map(|text| text.chars().count());
     (letters[0].max(letters[1]) + 1) as f64 * LETTER_PX
 }
@@ -282,7 +282,7 @@ pub fn tables(views: &[TargetView<'_>]) -> Element {
     let table = |view: &TargetView<'_>| {
         let column = |name: &str| element("th").with("scope", "col").text(name);
         let head = element("tr").child(column(&view.label())).children(COLUMNS.map(column));
-        let rows = view.target.faults.iter().enumerate().map(|it| row(it, view.target));
+        let rows = view.target.faults.iter().map(|it| row(it, view.target));
         element("table")
             .with("class", format!("faults {}", view.tint))
             .child(element("thead").child(head))
@@ -292,7 +292,7 @@ pub fn tables(views: &[TargetView<'_>]) -> Element {
     element("div").with("class", "scroll").children(faulted.map(table))
 }
 
-fn row((at, fault): (usize, &FaultFigures), target: &TargetFigures) -> Element {
+fn row(fault: &FaultResult, target: &TargetResult) -> Element {
     let FaultDelivery { acknowledged, lost, duplicated, reordered, failed, late } = fault.delivery;
     let plural = if fault.partitions_led == 1 { "" } else { "s" };
     let mut details = format!("led {} partition{plural}", fault.partitions_led);
@@ -312,7 +312,7 @@ fn row((at, fault): (usize, &FaultFigures), target: &TargetFigures) -> Element {
         .child(name.child(element("small").text(details)))
         .child(cell(seconds(fault.at_s)))
         .child(cell(units::or_missing(gap_us(fault), units::duration)).with("class", "main"))
-        .child(cell(units::or_missing(target.hand_back_gap_us(at), units::duration)))
+        .child(cell(units::or_missing(fault.hand_back_gap_us, units::duration)))
         .child(cell(units::or_missing(fault.recovered_s.map(|it| it - fault.at_s), seconds)))
         .child(cell(units::whole(acknowledged as f64)))
         .children([lost, duplicated, reordered].map(|it| violations(target.checked(it))))

@@ -5,10 +5,10 @@ use super::{
     target_view::TargetView,
     units,
 };
-use crate::result::{Latency, TargetFigures};
+use crate::result::{Latency, TargetResult};
 
 /// A line of a table: its name, and the cell that it has of each target or latency.
-type Figure<Of = TargetFigures> = (&'static str, fn(&Of) -> String);
+type Figure<Of = TargetResult> = (&'static str, fn(&Of) -> String);
 
 /// The longest name that fits above one of two columns in half a page.
 const HALF_PAGE_NAME_LETTERS: usize = 11;
@@ -91,11 +91,11 @@ const ESTIMATES: [Figure; 5] = [
     ("broker CPU per record", |it| estimate(it, "broker_cpu_us_per_record", units::duration)),
 ];
 
-fn commit(target: &TargetFigures, pick: fn(&Latency) -> Option<f64>) -> String {
+fn commit(target: &TargetResult, pick: fn(&Latency) -> Option<f64>) -> String {
     units::or_missing(target.commit_latency_us.as_ref().and_then(pick), units::duration)
 }
 
-fn estimate(target: &TargetFigures, key: &str, format: fn(f64) -> String) -> String {
+fn estimate(target: &TargetResult, key: &str, format: fn(f64) -> String) -> String {
     let Some(it) = target.estimates.get(key) else { return units::MISSING.to_owned() };
     format!("{} ({} to {})", format(it.median), format(it.low), format(it.high))
 }
@@ -144,7 +144,7 @@ pub fn delivery(views: &[TargetView<'_>]) -> Element {
 fn latency(
     title: &str,
     views: &[TargetView<'_>],
-    pick: fn(&TargetFigures) -> Option<&Latency>,
+    pick: fn(&TargetResult) -> Option<&Latency>,
 ) -> Element {
     let rows = LATENCY.map(|(name, figure)| {
         let cell =

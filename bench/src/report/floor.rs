@@ -1,14 +1,14 @@
 //! The fsync floor in a report: a reference curve, a sentence, and each target's ratio to it.
 
 use super::{percentiles::Curve, target_view::TargetView, units};
-use crate::result::{FloorFigures, RunFigures};
+use crate::result::{FsyncFloor, RunResult};
 
 /// Its name in drawings and in the summary.
 pub const NAME: &str = "fsync floor";
 
 /// The curve of each run's floor, if it has one.
-pub fn curves<'r>(runs: &[&'r RunFigures]) -> Vec<Curve<'r>> {
-    let curve = |(number, run): (usize, &&'r RunFigures)| {
+pub fn curves<'r>(runs: &[&'r RunResult]) -> Vec<Curve<'r>> {
+    let curve = |(number, run): (usize, &&'r RunResult)| {
         let latency = &run.fsync_floor.as_ref()?.latency_us;
         let name = if runs.len() > 1 { format!("{NAME} ({number})") } else { NAME.to_owned() };
         Some(Curve { name, tint: "floor", is_valid: true, latency })
@@ -24,7 +24,7 @@ pub fn ratio(view: &TargetView<'_>) -> Option<f64> {
 }
 
 /// What the floor is, with its figures.
-pub fn explanation(floor: &FloorFigures) -> String {
+pub fn explanation(floor: &FsyncFloor) -> String {
     let duration = |value| units::or_missing(value, units::duration);
     format!(
         "The {NAME} (dashed) is a bare writer that makes the same bytes durable on the same \

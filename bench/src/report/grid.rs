@@ -12,7 +12,7 @@ use super::{
 use crate::{
     advice::judge::{cpu_us, latency_us},
     quantity,
-    result::{Phase, TargetFigures},
+    result::{Phase, TargetResult},
 };
 
 const CELL_PX: f64 = 46.0;
@@ -33,7 +33,7 @@ pub enum Figure {
 }
 
 impl Figure {
-    fn of(self, point: &TargetFigures) -> Option<f64> {
+    fn of(self, point: &TargetResult) -> Option<f64> {
         let value = match self {
             Self::Latency(_) => latency_us(point).median,
             Self::Throughput => point.throughput_records_per_s,
@@ -43,7 +43,7 @@ impl Figure {
     }
 
     /// The two lines of a cell.
-    fn lines(self, point: &TargetFigures, batch_size: &str) -> [String; 2] {
+    fn lines(self, point: &TargetResult, batch_size: &str) -> [String; 2] {
         let cpu = || format!("{} CPU", units::duration(cpu_us(point).median));
         match (self, &point.stored_batches) {
             (Self::Batches, Some(it)) => {
@@ -73,7 +73,7 @@ pub struct Maps<'m, 'r> {
 }
 
 impl<'r> Maps<'_, 'r> {
-    fn points(&self, series: &Series<'r>) -> Vec<&'r TargetFigures> {
+    fn points(&self, series: &Series<'r>) -> Vec<&'r TargetResult> {
         series.points.iter().copied().filter(|it| it.phase == self.phase).collect()
     }
 
@@ -170,7 +170,7 @@ impl<'r> Maps<'_, 'r> {
 
     fn cell(
         &self,
-        point: &TargetFigures,
+        point: &TargetResult,
         batch: &str,
         (x, y, width): (f64, f64, f64),
         shade: &Axis,

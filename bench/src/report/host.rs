@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     advice::judge::is_end_to_end,
-    result::{PartitionFigures, TargetFigures},
+    result::{PartitionFigures, TargetResult},
 };
 
 /// From this share of the distance between the median and a percentile, a delay explains it.
@@ -20,7 +20,7 @@ const MOST: f64 = 0.5;
 const BARS: usize = 100;
 
 /// A sentence if the host, and not the broker, explains the tail of `target`.
-pub fn blame(target: &TargetFigures) -> Option<String> {
+pub fn blame(target: &TargetResult) -> Option<String> {
     let end_to_end = target.end_to_end_latency_us.as_ref().filter(|_| is_end_to_end(target));
     let (host, latency) = (target.host?, end_to_end.unwrap_or(&target.ack_latency_us));
     let causes = [
@@ -39,7 +39,7 @@ pub fn blame(target: &TargetFigures) -> Option<String> {
 }
 
 /// What the timer saw during the loads of `target`, in full sentences.
-pub fn verdict(target: &TargetFigures) -> Option<String> {
+pub fn verdict(target: &TargetResult) -> Option<String> {
     let host = target.host?;
     let which = if target.hosts.len() > 1 { "The worst host" } else { "The host" };
     let seen = match host.stalls {

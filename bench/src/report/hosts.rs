@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     product::IO_BACKEND,
-    result::{HostUse, PRODUCT, RunFigures, TargetFigures},
+    result::{HostUse, PRODUCT, RunResult, TargetResult},
 };
 
 const NOTE: &str = "CPU time and stalls are sums over the measured loads. In a stall, the host ran \
@@ -18,7 +18,7 @@ const USE: [&str; 7] =
     ["runs", "measured", "broker CPU", "client CPU", "host CPU", "stalls", "longest stall"];
 
 /// The section, if any of `runs` used other hosts.
-pub fn of(runs: &[&RunFigures]) -> Option<Element> {
+pub fn of(runs: &[&RunResult]) -> Option<Element> {
     let mut tables = Vec::new();
     for (number, run) in (1..).zip(runs) {
         let title = |name: &str| match runs.len() {
@@ -38,7 +38,7 @@ pub fn of(runs: &[&RunFigures]) -> Option<Element> {
     (!tables.is_empty()).then(|| section("Hosts", NOTE).children(tables))
 }
 
-fn name(target: &TargetFigures) -> &str {
+fn name(target: &TargetResult) -> &str {
     target.point.as_ref().map_or(&target.name, |it| &it.target)
 }
 

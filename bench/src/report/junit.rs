@@ -2,12 +2,12 @@
 //! limit.
 
 use super::markup::{Element, element};
-use crate::result::RunFigures;
+use crate::result::RunResult;
 
 /// A test's name, and why it failed.
 type Case = (String, Option<String>);
 
-fn cases(run: &RunFigures) -> Vec<Case> {
+fn cases(run: &RunResult) -> Vec<Case> {
     let mut cases = vec![
         ("the run is complete".to_owned(), run.cut_short.clone()),
         ("the run is valid".to_owned(), run.invalid_reason.clone()),
@@ -29,7 +29,7 @@ fn cases(run: &RunFigures) -> Vec<Case> {
     cases
 }
 
-fn suite(run: &RunFigures) -> Element {
+fn suite(run: &RunResult) -> Element {
     let cases = cases(run);
     let case = |(name, failure): &Case| {
         let failure = failure.as_ref().map(|it| element("failure").with("message", it).text(it));
@@ -44,7 +44,7 @@ fn suite(run: &RunFigures) -> Element {
 }
 
 /// A test suite for each run.
-pub fn render_junit(runs: &[RunFigures]) -> String {
+pub fn render_junit(runs: &[RunResult]) -> String {
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{}\n",
         element("testsuites").children(runs.iter().map(suite))

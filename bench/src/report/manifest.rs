@@ -9,12 +9,12 @@ use super::{
     target_view::TargetView,
 };
 use crate::{
-    result::{RunFigures, TargetFigures},
+    result::{RunResult, TargetResult},
     scenario::effective_settings,
 };
 
 /// The manifest of one run; `number` is given where there are several.
-pub fn of(run: &RunFigures, number: Option<usize>, views: &[TargetView<'_>]) -> Element {
+pub fn of(run: &RunResult, number: Option<usize>, views: &[TargetView<'_>]) -> Element {
     let manifest = &run.manifest;
     let seed = manifest.seed.to_string();
     let mut facts = vec![("started", manifest.started_at.as_str()), ("seed", &seed)];
@@ -41,7 +41,7 @@ pub fn of(run: &RunFigures, number: Option<usize>, views: &[TargetView<'_>]) -> 
     let command: Vec<_> = manifest.command.iter().map(|word| quoted(word)).collect();
     let own = views.iter().filter(|it| std::ptr::eq(it.run, run));
     // The points of a sweep differ in some settings, which the tables name.
-    let shared = |of: fn(&TargetFigures) -> &BTreeMap<String, String>| {
+    let shared = |of: fn(&TargetResult) -> &BTreeMap<String, String>| {
         let mut facts = run.targets.first().map(of).cloned().unwrap_or_default();
         facts.retain(|name, value| run.targets.iter().all(|it| of(it).get(name) == Some(value)));
         Some(facts).filter(|it| !it.is_empty())

@@ -6,7 +6,7 @@ use super::{
     advice, answer, application, backlog, capacity, events, faults, host, points::Series, preheat,
     summary, sweep, target_view::TargetView, trend, units,
 };
-use crate::result::RunFigures;
+use crate::result::RunResult;
 
 /// `text` as Markdown that shows it unchanged, on one line.
 fn plain(text: &str) -> String {
@@ -77,7 +77,7 @@ fn advised(all: &[Series<'_>], blocks: &mut Vec<String>) {
     }
 }
 
-fn blocks(run: &RunFigures) -> Vec<String> {
+fn blocks(run: &RunResult) -> Vec<String> {
     let (views, all) = (TargetView::all(&[run]), Series::all(&[run]));
     let mut blocks = vec![format!("## {}", plain(&answer::title(run))), plain(&run.manifest.load)];
     blocks.extend(answer::clusters(&[run]).map(|it| plain(&it)));
@@ -131,7 +131,7 @@ fn blocks(run: &RunFigures) -> Vec<String> {
 }
 
 /// A section for each run, with its answer and its main figures.
-pub fn render_markdown(runs: &[RunFigures]) -> String {
+pub fn render_markdown(runs: &[RunResult]) -> String {
     let of_run = |run| blocks(run).into_iter().chain(preheat::rows(run).map(|it| table(&it)));
     let blocks: Vec<String> = runs.iter().flat_map(of_run).filter(|it| !it.is_empty()).collect();
     blocks.join("\n\n") + "\n"

@@ -49,7 +49,5 @@ pub use page::{render_charts, render_html};
 pub use summary::render_summary;
 pub(crate) use target_view::TargetView;
 
-pub use crate::released::report::{csv, html, summary};
-
 #[cfg(test)]
 mod tests;

@@ -13,7 +13,7 @@ use super::{
     target_view::TargetView,
     timeline,
 };
-use crate::result::RunFigures;
+use crate::result::RunResult;
 
 const STYLE: &str = include_str!("style.css");
 
@@ -22,22 +22,22 @@ const NOTHING_FROM_OUTSIDE: &str = "default-src 'none'; style-src 'unsafe-inline
 
 /// One page about these runs. Those of one scenario stand side by side; each scenario has a part of
 /// its own.
-pub fn render_html(runs: &[RunFigures]) -> String {
+pub fn render_html(runs: &[RunResult]) -> String {
     format!("<!DOCTYPE html>\n{}\n", page(runs))
 }
 
 /// The charts of that page as SVG files, each with a name of its own.
-pub fn render_charts(runs: &[RunFigures]) -> Vec<(String, String)> {
+pub fn render_charts(runs: &[RunResult]) -> Vec<(String, String)> {
     let named = |(number, (title, file)): (u32, (String, String))| {
         (format!("{number:02}-{}", export::file_name(&title)), file)
     };
     (1..).zip(page(runs).into_charts()).map(named).collect()
 }
 
-fn page(runs: &[RunFigures]) -> Element {
+fn page(runs: &[RunResult]) -> Element {
     let mut runs = runs.to_vec();
     runs.iter_mut().flat_map(|run| &mut run.targets).for_each(timeline::drop_partial_seconds);
-    let mut parts: Vec<Vec<&RunFigures>> = Vec::new();
+    let mut parts: Vec<Vec<&RunResult>> = Vec::new();
     for run in &runs {
         match parts.iter_mut().find(|part| part[0].scenario == run.scenario) {
             Some(part) => part.push(run),
@@ -70,7 +70,7 @@ fn page(runs: &[RunFigures]) -> Element {
 const LATENCY_NOTE: &str = "Latency is measured from each record's scheduled send time, so a stall \
     counts against every record that it delays (no coordinated omission). ";
 
-fn scenario(runs: &[&RunFigures]) -> Element {
+fn scenario(runs: &[&RunResult]) -> Element {
     let views = TargetView::all(runs);
     if capacity::is_all(runs) {
         return shaped(runs);
@@ -104,7 +104,7 @@ fn scenario(runs: &[&RunFigures]) -> Element {
 }
 
 /// The points of a sweep or a search are too many for the charts over time.
-fn of_application(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
+fn of_application(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
     let knees = runs.iter().flat_map(|run| summary::knees(run));
     let top = element("main")
         .child(answer::heading(runs, views))
@@ -128,7 +128,7 @@ fn of_application(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
         .child(measured(runs, views))
 }
 
-fn shaped(runs: &[&RunFigures]) -> Element {
+fn shaped(runs: &[&RunResult]) -> Element {
     let series = Series::all(runs);
     let views: Vec<_> = series.iter().map(|it| it.view.clone()).collect();
     element("main")
@@ -138,7 +138,7 @@ fn shaped(runs: &[&RunFigures]) -> Element {
         .child(measured(runs, &views))
 }
 
-fn sweep(runs: &[&RunFigures]) -> Element {
+fn sweep(runs: &[&RunResult]) -> Element {
     let series = Series::all(runs);
     let views: Vec<_> = series.iter().map(|it| it.view.clone()).collect();
     let tables = element("div").children(series.iter().map(points::table));
@@ -189,7 +189,7 @@ const FAULTS_NOTE: &str = "The time without acks is the longest that any one par
 const FIGURES_NOTE: &str = "A dash means that the value was not measured, or that fewer than ten \
     records lie above the percentile.";
 
-fn distribution(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Option<Element> {
+fn distribution(runs: &[&RunResult], views: &[TargetView<'_>]) -> Option<Element> {
     if views.iter().all(|it| it.target.ack_latency_us.curve.is_empty()) {
         return None;
     }
@@ -258,9 +258,8 @@ fn noise(views: &[TargetView<'_>]) -> Option<Element> {
     })
 }
 
-fn measured(runs: &[&RunFigures], views: &[TargetView<'_>]) -> Element {
+fn measured(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
     let several = runs.len() > 1;
-    let run =
-        |(at, run): (usize, &&RunFigures)| manifest::of(run, several.then_some(at + 1), views);
+    let run = |(at, run): (usize, &&RunResult)| manifest::of(run, several.then_some(at + 1), views);
     section("Test setup", "").children(runs.iter().enumerate().map(run))
 }

@@ -8,7 +8,7 @@ use super::{
     target_view::{TargetView, wrapped},
     units,
 };
-use crate::result::{CurvePoint, Latency, TargetFigures};
+use crate::result::{CurvePoint, Latency, TargetResult};
 
 /// How to read a plot.
 pub const NOTE: &str = "Each step to the right is ten times rarer. A dotted line means \
@@ -33,7 +33,7 @@ const NAME_LETTERS: usize = 24;
 const LETTER_PX: f64 = 8.5;
 
 /// Where a target has a latency, if it has it.
-pub type Pick = for<'t> fn(&'t TargetFigures) -> Option<&'t Latency>;
+pub type Pick = for<'t> fn(&'t TargetResult) -> Option<&'t Latency>;
 
 /// A distribution with its name and colour.
 pub struct Curve<'r> {

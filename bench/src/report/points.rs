@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     advice::judge::acks_of,
-    result::{RunFigures, TargetFigures},
+    result::{RunResult, TargetResult},
 };
 
 /// Throughputs that differ by less than this factor are one rate, measured twice.
@@ -20,7 +20,7 @@ pub struct Series<'r> {
     /// Its name and colour.
     pub view: TargetView<'r>,
     /// Its points.
-    pub points: Vec<&'r TargetFigures>,
+    pub points: Vec<&'r TargetResult>,
 }
 
 /// A point that counts: its number in the table, throughput and p99.
@@ -28,7 +28,7 @@ type Dot = (usize, f64, f64);
 
 impl<'r> Series<'r> {
     /// Those of all targets of these runs.
-    pub fn all(runs: &[&'r RunFigures]) -> Vec<Self> {
+    pub fn all(runs: &[&'r RunResult]) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();
         for (number, run) in (1..).zip(runs) {
             for target in &run.targets {
@@ -155,7 +155,7 @@ fn draw(
         .children(front.iter().filter_map(number))
 }
 
-type Column = (&'static str, fn(&TargetFigures) -> Option<f64>, fn(f64) -> String);
+type Column = (&'static str, fn(&TargetResult) -> Option<f64>, fn(f64) -> String);
 
 const COLUMNS: [Column; 6] = [
     ("records/s", |it| Some(it.throughput_records_per_s), units::whole),
@@ -171,7 +171,7 @@ pub fn table(series: &Series<'_>) -> Element {
     let front = if series.view.run.advice.is_some() { Vec::new() } else { series.front() };
     let names = std::iter::once(&*series.view.name).chain(COLUMNS.map(|it| it.0));
     let head = element("tr").children(names.map(|it| element("th").with("scope", "col").text(it)));
-    let row = |(number, point): (usize, &&TargetFigures)| {
+    let row = |(number, point): (usize, &&TargetResult)| {
         let settings = point.point.as_ref().map(|it| it.settings.join(" ")).unwrap_or_default();
         let settings = point
             .phase
@@ -205,13 +205,13 @@ mod tests {
     #[test]
     fn the_front_has_the_best_of_each_rate_and_nothing_invalid() {
         let points = [(100.0, 5.0), (100.5, 9.0), (900.0, 20.0), (500.0, 30.0), (999.0, 1.0)];
-        let targets = points.map(|(throughput_records_per_s, p99)| TargetFigures {
+        let targets = points.map(|(throughput_records_per_s, p99)| TargetResult {
             valid: p99 > 1.0,
             throughput_records_per_s,
             ack_latency_us: Latency { p99: Some(p99), ..Latency::default() },
-            ..TargetFigures::default()
+            ..TargetResult::default()
         });
-        let run = RunFigures { targets: targets.into(), ..RunFigures::default() };
+        let run = RunResult { targets: targets.into(), ..RunResult::default() };
         let front = Series::all(&[&run])[0].front();
         assert_eq!(front.iter().map(|dot| dot.0).collect::<Vec<_>>(), [1, 3]);
     }

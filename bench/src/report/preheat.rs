@@ -1,10 +1,10 @@
 //! How the JVMs of a run were warmed up.
 
 use super::units;
-use crate::result::{Preheat, RunFigures};
+use crate::result::{Preheat, RunResult};
 
 /// A table with the titles first, if any was.
-pub fn rows(run: &RunFigures) -> Option<Vec<Vec<String>>> {
+pub fn rows(run: &RunResult) -> Option<Vec<Vec<String>>> {
     let row = |it: &Preheat| {
         let steps = &it.broker_cpu_us_per_record;
         let [first, last] =

@@ -8,22 +8,22 @@ use super::{
 };
 use crate::{
     advice::judge::{acks_of, cpu_us, is_tie, latency_us},
-    result::TargetFigures,
+    result::TargetResult,
     spread::Spread,
 };
 
 /// One point for each `acks`, the safest first.
 pub struct Price<'r> {
-    points: Vec<&'r TargetFigures>,
+    points: Vec<&'r TargetResult>,
     percentile: f64,
 }
 
-fn median_us(point: &TargetFigures) -> Spread {
+fn median_us(point: &TargetResult) -> Spread {
     Spread::of(point.repetitions.iter().filter_map(|it| it.ack_p50_us))
 }
 
 impl<'r> Price<'r> {
-    pub fn new(points: Vec<&'r TargetFigures>, percentile: f64) -> Self {
+    pub fn new(points: Vec<&'r TargetResult>, percentile: f64) -> Self {
         Self { points, percentile }
     }
 
@@ -39,7 +39,7 @@ impl<'r> Price<'r> {
                     .to_owned(),
             );
         }
-        let compared = |figure: fn(&TargetFigures) -> Spread| {
+        let compared = |figure: fn(&TargetResult) -> Spread| {
             let (all, one) = (figure(all), figure(one));
             let [with_all, with_one, by] =
                 [all.median, one.median, (all.median - one.median).abs()].map(units::duration);
@@ -63,7 +63,7 @@ impl<'r> Price<'r> {
 
     /// The figures of all levels. `acks=0` can be compared only end to end.
     pub fn table(&self) -> Option<Element> {
-        let row = |point: &&TargetFigures| {
+        let row = |point: &&TargetResult| {
             let ack = |it: Spread| (acks_of(point) != "0").then_some(it.median);
             let tails = point.repetitions.iter().filter_map(|it| it.end_to_end_p99_us);
             let figures = [

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     advice::judge::{acks_of, is_end_to_end},
-    result::{Advice, KNEE_RULE, Phase, RunFigures},
+    result::{Advice, KNEE_RULE, Phase, RunResult},
 };
 
 const MAP_NOTE: &str = "Each cell has the latency and the CPU time per record. A stronger blue is \
@@ -32,7 +32,7 @@ const PARETO_NOTE: &str = "Lower and further right is better. Large dots, and bo
 const CURVES_MAX: usize = TINTS.len();
 
 /// The page up to its tables.
-pub fn top(runs: &[&RunFigures], all: &[Series<'_>]) -> Element {
+pub fn top(runs: &[&RunResult], all: &[Series<'_>]) -> Element {
     let main = element("main").child(answer::heading(runs, &[]));
     if let Some(advice) = runs.iter().find_map(|it| it.advice.as_ref()) {
         return exploration(main, all, advice);

@@ -6,10 +6,10 @@ use super::{
     advice, application, backlog, events, faults, floor, host, points::Series,
     target_view::TargetView, trend, units,
 };
-use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, Latency, RunFigures};
+use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, Latency, RunResult};
 
 /// The line, without its end; each point of a sweep, each fault and each worker's clock has one.
-pub fn render_summary(run: &RunFigures) -> String {
+pub fn render_summary(run: &RunResult) -> String {
     if run.advice.is_some() {
         return advised(run);
     }
@@ -33,7 +33,7 @@ pub fn render_summary(run: &RunFigures) -> String {
 }
 
 /// The findings of an exploration as comments, and each `producer.properties`.
-fn advised(run: &RunFigures) -> String {
+fn advised(run: &RunResult) -> String {
     let all = Series::all(&[run]);
     let mut lines: Vec<String> =
         run.cut_short.iter().map(|it| format!("# cut short: {it}")).collect();
@@ -51,7 +51,7 @@ fn advised(run: &RunFigures) -> String {
 }
 
 /// What a search found, a sentence for each target.
-pub fn knees(run: &RunFigures) -> Vec<String> {
+pub fn knees(run: &RunResult) -> Vec<String> {
     let Some(goal) = run.manifest.goal else { return Vec::new() };
     let sentence = |knee: &Knee| {
         let rate = knee.records_per_s.map(|rate| format!("up to {} records/s", units::whole(rate)));
@@ -71,14 +71,14 @@ pub fn knees(run: &RunFigures) -> Vec<String> {
 }
 
 /// Each worker's clock, and how it stood.
-pub fn clocks(run: &RunFigures) -> impl Iterator<Item = (String, String)> {
+pub fn clocks(run: &RunResult) -> impl Iterator<Item = (String, String)> {
     run.manifest.clocks.iter().map(|clock| {
         let [offset, error] = [clock.offset_us, clock.error_us].map(units::duration);
         (format!("clock of {}", clock.worker), format!("offset {offset}, error at most {error}"))
     })
 }
 
-fn line(run: &RunFigures) -> String {
+fn line(run: &RunResult) -> String {
     let views = TargetView::all(&[run]);
     let floor =
         run.fsync_floor.as_ref().map(|it| floor::NAME.to_owned() + &figures(&it.latency_us));

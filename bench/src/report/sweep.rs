@@ -4,8 +4,8 @@ use super::{points::Series, target_view::TargetView, units};
 use crate::{
     advice::judge::{acks_of, is_end_to_end, is_tie, latency_us, records_per_s, settings_of},
     quantity,
-    result::{Phase, RunFigures, TargetFigures},
-    scenario::{Mode, Workload, setting_name},
+    result::{Phase, RunResult, TargetResult},
+    scenario::{Mode, Scenario, setting_name},
 };
 
 pub const ACKS: &str = "acks";
@@ -24,7 +24,7 @@ pub fn parsed(settings: &[String]) -> Settings {
     pairs.map(|(name, value)| (setting_name(name), value.to_owned())).collect()
 }
 
-pub fn settings(point: &TargetFigures) -> Settings {
+pub fn settings(point: &TargetResult) -> Settings {
     parsed(settings_of(point))
 }
 
@@ -53,7 +53,7 @@ pub fn shown(name: &str, value: &str) -> String {
 
 /// Each setting that has several values among `points`, with these values. Numbers ascend, and
 /// words keep their order.
-pub fn axes<'p>(points: impl Iterator<Item = &'p TargetFigures>) -> Vec<(String, Vec<String>)> {
+pub fn axes<'p>(points: impl Iterator<Item = &'p TargetResult>) -> Vec<(String, Vec<String>)> {
     let mut axes: Vec<(String, Vec<String>)> = Vec::new();
     for (name, value) in points.flat_map(settings) {
         match axes.iter_mut().find(|it| it.0 == name) {
@@ -74,7 +74,7 @@ pub fn axes<'p>(points: impl Iterator<Item = &'p TargetFigures>) -> Vec<(String,
 }
 
 /// What a figure of `point` is the latency of.
-pub fn latency_name(point: &TargetFigures) -> &'static str {
+pub fn latency_name(point: &TargetResult) -> &'static str {
     if is_end_to_end(point) { "end-to-end" } else { "ack" }
 }
 
@@ -84,19 +84,19 @@ impl<'r> Series<'r> {
         &self,
         phase: Option<Phase>,
         wanted: &[(String, String)],
-    ) -> Option<&'r TargetFigures> {
+    ) -> Option<&'r TargetResult> {
         self.points.iter().copied().find(|it| it.phase == phase && settings(it) == wanted)
     }
 
     /// A view of one of its points.
-    pub fn view_of(&self, name: String, target: &'r TargetFigures) -> TargetView<'r> {
+    pub fn view_of(&self, name: String, target: &'r TargetResult) -> TargetView<'r> {
         TargetView { name, target, ..self.view.clone() }
     }
 }
 
 /// Whether `point` ran at its maximum or its sustainable rate, so that its rate is the result.
-pub fn seeks_rate(run: &RunFigures, point: &TargetFigures) -> bool {
-    let scenario = Workload::parse("", &run.manifest.scenario_toml).ok();
+pub fn seeks_rate(run: &RunResult, point: &TargetResult) -> bool {
+    let scenario = Scenario::parse("", &run.manifest.scenario_toml).ok();
     scenario.and_then(|it| it.at(settings_of(point)).ok()).is_some_and(|it| it.mode != Mode::Paced)
 }
 
@@ -124,7 +124,7 @@ impl Best<'_> {
 
 /// The best valid point of each target and each set of conditions, with the safest `acks` first.
 pub fn bests<'r>(all: &[Series<'r>]) -> Vec<Best<'r>> {
-    let conditions = |point: &TargetFigures| -> Settings {
+    let conditions = |point: &TargetResult| -> Settings {
         settings(point).into_iter().filter(|it| CONDITIONS.contains(&it.0.as_str())).collect()
     };
     let mut bests = Vec::new();

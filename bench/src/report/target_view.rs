@@ -2,7 +2,7 @@
 
 use crate::{
     product::{IO_BACKEND, JAVA, JVM_OPTIONS},
-    result::{PRODUCT, RunFigures, TargetFigures},
+    result::{PRODUCT, RunResult, TargetResult},
 };
 
 /// Classes of the style sheet that carry the colours, which stay apart for colour-blind eyes.
@@ -16,20 +16,20 @@ pub struct TargetView<'r> {
     /// Class of its colour.
     pub tint: &'static str,
     /// The run it belongs to.
-    pub run: &'r RunFigures,
+    pub run: &'r RunResult,
     /// What it did.
-    pub target: &'r TargetFigures,
+    pub target: &'r TargetResult,
 }
 
 impl<'r> TargetView<'r> {
     /// All targets of these runs, in order.
-    pub fn all(runs: &[&'r RunFigures]) -> Vec<Self> {
+    pub fn all(runs: &[&'r RunResult]) -> Vec<Self> {
         let targets = || {
             let numbered = runs.iter().enumerate();
             numbered.flat_map(|(at, run)| run.targets.iter().map(move |it| (at + 1, *run, it)))
         };
         let tints = TINTS.into_iter().cycle();
-        let view = |((number, run, target), tint): ((usize, _, &'r TargetFigures), _)| {
+        let view = |((number, run, target), tint): ((usize, _, &'r TargetResult), _)| {
             let namesakes = targets().filter(|(_, _, other)| other.name == target.name).count();
             let name = match namesakes {
                 0 | 1 => target.name.clone(),
@@ -88,7 +88,7 @@ impl<'r> TargetView<'r> {
 }
 
 /// What an acknowledgement of `target` meant, without the number that stands for "never".
-pub fn durability(target: &TargetFigures) -> String {
+pub fn durability(target: &TargetResult) -> String {
     let never = format!("flush.messages={}", i64::MAX);
     match target.durability.split_once(&never) {
         Some((acks, _)) => format!("{acks}not flushed"),
@@ -114,16 +114,16 @@ pub fn wrapped(name: &str, letters: usize) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn run(names: &[&str]) -> RunFigures {
-        let target = |name: &&str| TargetFigures {
+    fn run(names: &[&str]) -> RunResult {
+        let target = |name: &&str| TargetResult {
             name: (*name).to_owned(),
             valid: true,
-            ..TargetFigures::default()
+            ..TargetResult::default()
         };
-        RunFigures {
+        RunResult {
             valid: true,
             targets: names.iter().map(target).collect(),
-            ..RunFigures::default()
+            ..RunResult::default()
         }
     }
 
@@ -140,7 +140,7 @@ mod tests {
         let mut run = run(&["millrace", "kafka"]);
         run.valid = false;
         run.targets[1].valid = false;
-        let bad = |run: &RunFigures| -> Vec<bool> {
+        let bad = |run: &RunResult| -> Vec<bool> {
             TargetView::all(&[run]).iter().map(|it| it.invalid().is_some()).collect()
         };
         assert_eq!(bad(&run), [false, true]);

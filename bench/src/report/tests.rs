@@ -4,15 +4,15 @@ use super::*;
 use crate::{
     advice::tests::{explored, plausible},
     result::{
-        Bottleneck, Capacity, FaultFigures, Gap, HostFigures, Latency, Preference, RunFigures,
-        SecondFigures, TargetFigures,
+        Bottleneck, Capacity, FaultResult, Gap, HostFigures, Latency, Preference, RunResult,
+        Second, TargetResult,
     },
 };
 
 #[test]
 fn every_output_of_an_exploration_has_its_answer_and_keeps_names_text() {
     let run = explored(27.0, Preference::Cpu, plausible);
-    let runs = [RunFigures::from_json(&run.to_json()).expect("our own format")];
+    let runs = [RunResult::from_json(&run.to_json()).expect("our own format")];
     let (page, markdown) = (render_html(&runs), render_markdown(&runs));
     for text in [&page, &markdown, &render_summary(&runs[0])] {
         let text = text.replace('\u{a0}', " ");
@@ -49,10 +49,10 @@ fn the_large_figures_of_an_exploration_are_the_reason_for_its_advice() {
 #[test]
 fn the_host_is_blamed_only_for_a_tail_that_its_stalls_reach() {
     let blame = |stall_p99_us| {
-        host::blame(&TargetFigures {
+        host::blame(&TargetResult {
             ack_latency_us: Latency { p50: Some(1e3), p99: Some(9e3), ..Latency::default() },
             host: Some(HostFigures { stall_p99_us, ..HostFigures::default() }),
-            ..TargetFigures::default()
+            ..TargetResult::default()
         })
     };
     assert!(blame(6e3).is_some_and(|it| it.starts_with("stalls of the host explain the tail")));
@@ -63,15 +63,15 @@ fn the_host_is_blamed_only_for_a_tail_that_its_stalls_reach() {
 fn a_session_timeout_and_full_cpus_are_named_beside_a_long_gap() {
     let outputs = |length_us, load| {
         let longest_gap = Some(Gap { length_us, ..Gap::default() });
-        let target = TargetFigures {
+        let target = TargetResult {
             name: "kafka-3".to_owned(),
             valid: true,
             broker: [("broker.session.timeout.ms".to_owned(), "9000".to_owned())].into(),
-            faults: vec![FaultFigures { longest_gap, ..FaultFigures::default() }],
-            seconds: vec![SecondFigures { core_loads: vec![load], ..SecondFigures::default() }; 3],
-            ..TargetFigures::default()
+            faults: vec![FaultResult { longest_gap, ..FaultResult::default() }],
+            seconds: vec![Second { core_loads: vec![load], ..Second::default() }; 3],
+            ..TargetResult::default()
         };
-        let run = RunFigures { valid: true, targets: vec![target], ..RunFigures::default() };
+        let run = RunResult { valid: true, targets: vec![target], ..RunResult::default() };
         let texts = [render_summary(&run), render_html(&[run])];
         texts.map(|it| [it.contains("broker.session.timeout.ms of 9"), it.contains("97 % busy")])
     };
@@ -81,9 +81,9 @@ fn a_session_timeout_and_full_cpus_are_named_beside_a_long_gap() {
 #[test]
 fn the_disk_is_reported_only_if_it_was_seen() {
     let outputs = |capacity: Capacity| {
-        let target = TargetFigures { valid: true, capacity: Some(capacity), ..Default::default() };
-        let run = RunFigures { valid: true, targets: vec![target], ..RunFigures::default() };
-        let runs = [RunFigures::from_json(&run.to_json()).expect("our own format")];
+        let target = TargetResult { valid: true, capacity: Some(capacity), ..Default::default() };
+        let run = RunResult { valid: true, targets: vec![target], ..RunResult::default() };
+        let runs = [RunResult::from_json(&run.to_json()).expect("our own format")];
         [render_summary(&runs[0]), render_markdown(&runs), render_html(&runs)]
     };
     let released = r#"{"bottleneck": "neither", "client_busy_share": 0.3, "broker_cpu_cores": 0.5,

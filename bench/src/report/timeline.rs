@@ -12,7 +12,7 @@ use super::{
     target_view::TargetView,
     units,
 };
-use crate::result::{SecondFigures, TargetFigures};
+use crate::result::{Second, TargetResult};
 
 /// Points of a line that can still be told apart.
 const POINTS: usize = 320;
@@ -21,7 +21,7 @@ const POINTS: usize = 320;
 pub struct Panel<'p> {
     pub title: &'p str,
     pub note: &'static str,
-    pub value: &'p dyn Fn(&SecondFigures) -> Option<f64>,
+    pub value: &'p dyn Fn(&Second) -> Option<f64>,
     pub format: fn(f64) -> String,
 }
 
@@ -105,7 +105,7 @@ const PANELS: [Panel<'static>; 12] = [
 
 /// Removes the second after each load, in which only the last acknowledgements arrived. It would
 /// look like a collapse of throughput, and lower the mean.
-pub fn drop_partial_seconds(target: &mut TargetFigures) {
+pub fn drop_partial_seconds(target: &mut TargetResult) {
     let seconds = &target.seconds;
     let is_partial = |at: &usize| {
         let is_last = seconds.get(at + 1).is_none_or(|next| next.at_s == 0);
@@ -121,7 +121,7 @@ pub fn drop_partial_seconds(target: &mut TargetFigures) {
 }
 
 /// The second at which a repetition, counted from 1, starts on the time axis.
-pub fn start_of(target: &TargetFigures, repetition: u32) -> Option<f64> {
+pub fn start_of(target: &TargetResult, repetition: u32) -> Option<f64> {
     let mut starts = target.seconds.iter().enumerate().filter(|(_, second)| second.at_s == 0);
     Some(starts.nth(usize::try_from(repetition).ok()?.checked_sub(1)?)?.0 as f64)
 }
@@ -131,7 +131,7 @@ pub fn panels(views: &[TargetView<'_>]) -> Vec<Element> {
     let seconds = views.iter().flat_map(|it| &it.target.seconds);
     let metrics: BTreeSet<&String> = seconds.flat_map(|it| it.metrics.keys()).collect();
     let scraped = metrics.into_iter().map(|title| {
-        let value = &|it: &SecondFigures| it.metrics.get(title).copied();
+        let value = &|it: &Second| it.metrics.get(title).copied();
         let format = |it| if it < 100.0 { units::number(it) } else { units::short(it) };
         draw(&Panel { title, note: "scraped from Prometheus", value, format }, views)
     });
@@ -190,11 +190,11 @@ fn mean_of(values: impl Iterator<Item = f64>) -> Option<f64> {
 
 /// The middle of each second with its value; of a long run, means of several seconds.
 pub fn points(
-    seconds: &[SecondFigures],
-    value: &dyn Fn(&SecondFigures) -> Option<f64>,
+    seconds: &[Second],
+    value: &dyn Fn(&Second) -> Option<f64>,
 ) -> Vec<(f64, Option<f64>)> {
     let merged = seconds.len().div_ceil(POINTS).max(1);
-    let point = |(at, run): (usize, &[SecondFigures])| {
+    let point = |(at, run): (usize, &[Second])| {
         let middle = (at * merged) as f64 + run.len() as f64 / 2.0;
         (middle, mean_of(run.iter().filter_map(value)))
     };
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_figure_that_nobody_has_gets_no_drawing_and_a_gap_stays_one() {
-        let second = |cores| SecondFigures { broker_cpu_cores: cores, ..SecondFigures::default() };
+        let second = |cores| Second { broker_cpu_cores: cores, ..Second::default() };
         let seconds = [second(Some(1.0)), second(None), second(Some(3.0))];
         let points = points(&seconds, &|it| it.broker_cpu_cores);
         assert_eq!(points, [(0.5, Some(1.0)), (1.5, None), (2.5, Some(3.0))]);
@@ -226,10 +226,7 @@ mod tests {
 
     #[test]
     fn an_hour_is_drawn_as_means() {
-        let second = |at: u32| SecondFigures {
-            acknowledged_records: u64::from(at),
-            ..SecondFigures::default()
-        };
+        let second = |at: u32| Second { acknowledged_records: u64::from(at), ..Second::default() };
         let seconds: Vec<_> = (0..3_600).map(second).collect();
         let points = points(&seconds, &|it| Some(it.acknowledged_records as f64));
         assert_eq!((points.len(), points[0]), (300, (6.0, Some(5.5))));

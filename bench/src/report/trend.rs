@@ -2,7 +2,7 @@
 
 use super::{target_view::TargetView, units};
 use crate::{
-    result::{RepetitionFigures, RunFigures, TargetFigures},
+    result::{Repetition, RunResult, TargetResult},
     spread::Spread,
 };
 
@@ -12,7 +12,7 @@ const FACTOR_MIN: f64 = 1.1;
 /// The least Kendall's tau. Three or four values must all be in order, and five may have one swap.
 const TAU_MIN: f64 = 0.7;
 
-type Figure = (&'static str, fn(&RepetitionFigures) -> Option<f64>, fn(f64) -> String);
+type Figure = (&'static str, fn(&Repetition) -> Option<f64>, fn(f64) -> String);
 
 const FIGURES: [Figure; 3] = [
     ("records/s", |it| Some(it.throughput_records_per_s), units::whole),
@@ -33,7 +33,7 @@ fn ends(values: &[f64]) -> Option<(f64, f64)> {
 }
 
 /// The first figure of `target` that has a trend, in words.
-pub fn of(target: &TargetFigures) -> Option<String> {
+pub fn of(target: &TargetResult) -> Option<String> {
     FIGURES.iter().find_map(|(name, pick, format)| {
         let values: Vec<f64> = target.repetitions.iter().map(pick).collect::<Option<_>>()?;
         let ((first, last), count) = (ends(&values)?, values.len());
@@ -47,7 +47,7 @@ pub fn of(target: &TargetFigures) -> Option<String> {
 }
 
 /// A line for each target with a trend. An exploration's short loads promise nothing anyway.
-pub fn lines(runs: &[&RunFigures]) -> Vec<String> {
+pub fn lines(runs: &[&RunResult]) -> Vec<String> {
     let views = TargetView::all(runs).into_iter().filter(|it| it.run.advice.is_none());
     views.filter_map(|it| Some(format!("{}: {}.", it.name, of(it.target)?))).collect()
 }
@@ -68,15 +68,15 @@ mod tests {
 
     #[test]
     fn every_report_for_people_flags_it() {
-        let repetition = |throughput_records_per_s| RepetitionFigures {
+        let repetition = |throughput_records_per_s| Repetition {
             throughput_records_per_s,
             ..Default::default()
         };
-        let target = TargetFigures {
+        let target = TargetResult {
             repetitions: [100.0, 120.0, 150.0].map(repetition).into(),
             ..Default::default()
         };
-        let runs = [RunFigures { targets: vec![target], ..Default::default() }];
+        let runs = [RunResult { targets: vec![target], ..Default::default() }];
         for text in [render_html(&runs), render_markdown(&runs), render_summary(&runs[0])] {
             assert!(text.contains("records/s rose from 100 to 150 over 3 repetitions"), "{text}");
         }

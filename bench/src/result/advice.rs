@@ -7,7 +7,6 @@ use super::Question;
 /// What an exploration measured a point for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Phase {
     /// One short load for each combination.
     Screening,
@@ -39,7 +38,6 @@ impl Phase {
 /// How settings stand to the latency limit, from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Fit {
     /// Every repetition left at least a fifth of the limit unused.
     Meets,
@@ -52,7 +50,6 @@ pub enum Fit {
 
 /// The answer of an exploration.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Advice {
     /// What was asked.
     pub question: Question,
@@ -73,7 +70,6 @@ impl Advice {
 
 /// The best settings of one target with one `acks`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Recommendation {
     /// The name of the target.
     pub target: String,

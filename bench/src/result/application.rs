@@ -2,11 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::TargetFigures;
+use super::TargetResult;
 
 /// The seconds of a run that had about one rate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RateFigures {
     /// The records that were due per second.
     pub records_per_s: f64,
@@ -41,7 +40,7 @@ impl RateFigures {
     }
 }
 
-impl TargetFigures {
+impl TargetResult {
     /// Whether the load measured an application.
     pub(crate) fn has_application(&self) -> bool {
         self.reply_latency_us.is_some() || !self.rates.is_empty()

@@ -1,11 +1,10 @@
 //! The read of a backlog.
 
-use super::TargetFigures;
+use super::{Repetition, TargetResult};
 use crate::spread::Spread;
 
 /// A figure of the read of a backlog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum BacklogFigure {
     /// Bytes of values that all subscriptions together read in a second.
     BytesPerS,
@@ -38,17 +37,24 @@ impl BacklogFigure {
             Self::DiskBytes => "backlog_read_disk_bytes",
         }
     }
+
+    /// Its field of `repetition`.
+    pub(crate) fn field(self, repetition: &mut Repetition) -> &mut Option<f64> {
+        match self {
+            Self::BytesPerS => &mut repetition.backlog_read_bytes_per_s,
+            Self::DurationUs => &mut repetition.backlog_read_duration_us,
+            Self::BrokerCpuUsPerRecord => &mut repetition.backlog_read_broker_cpu_us_per_record,
+            Self::ClientCpuUsPerRecord => &mut repetition.backlog_read_client_cpu_us_per_record,
+            Self::DiskBytes => &mut repetition.backlog_read_disk_bytes,
+        }
+    }
 }
 
-/// The figures that are known of one read.
-pub(crate) type BacklogReading = Vec<(BacklogFigure, f64)>;
-
-impl TargetFigures {
+impl TargetResult {
     /// The value of `figure` in each repetition, in order; `None` if it was not measured there.
     #[must_use]
     pub fn backlog_reads(&self, figure: BacklogFigure) -> Vec<Option<f64>> {
-        let value = |read: &BacklogReading| Some(read.iter().find(|it| it.0 == figure)?.1);
-        self.backlog.iter().map(value).collect()
+        self.repetitions.iter().copied().map(|mut it| *figure.field(&mut it)).collect()
     }
 
     /// The median of `figure` over the repetitions that have it.

@@ -7,7 +7,6 @@ use super::DRIVER_BOUND;
 /// What kept the rate from being higher.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Bottleneck {
     /// A thread of the load generator was full.
     Client,
@@ -42,7 +41,6 @@ impl Bottleneck {
 
 /// How busy each side was, as medians over the repetitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Capacity {
     /// What follows from the other figures.
     pub bottleneck: Bottleneck,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{FaultKind, TargetFigures};
+use super::{FaultKind, TargetResult};
 
 /// The name of the time outside all events.
 pub(crate) const CALM: &str = "calm";
@@ -81,7 +81,6 @@ pub(crate) fn event_names() -> impl Iterator<Item = &'static str> {
 /// Whether an event happened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum EventStatus {
     /// It happened, and the benchmark has checked that.
     #[default]
@@ -97,7 +96,6 @@ pub enum EventStatus {
 /// One entry of a scenario's schedule, or the calm time of a load. The latencies are those of the
 /// records that were due from its start until the load had recovered, in whole seconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct EventFigures {
     /// The repetition, from 1.
     pub repetition: u32,
@@ -166,7 +164,7 @@ impl EventFigure {
     }
 }
 
-impl TargetFigures {
+impl TargetResult {
     /// Whether its schedule had other events than faults of nodes.
     pub(crate) fn has_activities(&self) -> bool {
         self.events.iter().any(|it| Activity::named(&it.name).is_some())

@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::TargetFigures;
-
 /// What was done to a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -35,8 +33,7 @@ impl FaultKind {
 /// One fault on one node. A rolling restart has one for each node. Times are in seconds since the
 /// start of the load, including the warm-up.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct FaultFigures {
+pub struct FaultResult {
     /// The repetition in which it happened, from 1.
     pub repetition: u32,
     /// The entry of the scenario's `faults`.
@@ -60,31 +57,14 @@ pub struct FaultFigures {
     pub longest_gap: Option<Gap>,
     /// What became of the records that were due around this fault.
     pub delivery: FaultDelivery,
-    /// The longest gap while leadership was handed back to the node, if a record waited.
-    #[serde(skip)]
-    pub(crate) hand_back: Option<HandBack>,
+    /// The longest time without acknowledgements, in microseconds, while leadership was handed
+    /// back to the node; `None` if there was no hand-back or no record waited.
+    pub hand_back_gap_us: Option<f64>,
 }
 
-/// A time without acknowledgements while leadership was handed back.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct HandBack {
-    /// When it began, in seconds since the start of the load. A stored result has whole seconds.
-    pub from_s: f64,
-    pub length_us: f64,
-}
-
-/// The name of the hand-back gap of the fault at index `at`, in the CSV and in `result.json`.
+/// The name of the hand-back gap of the fault at index `at`, in the CSV and in old results.
 pub(crate) fn hand_back_name(at: usize) -> String {
     format!("fault_{}_hand_back_gap_length_us", at + 1)
-}
-
-impl TargetFigures {
-    /// The longest time without acknowledgements, in microseconds, while leadership was handed
-    /// back to the node of `faults[at]`. `None` if there was no hand-back or no record waited.
-    #[must_use]
-    pub fn hand_back_gap_us(&self, at: usize) -> Option<f64> {
-        Some(self.faults.get(at)?.hand_back?.length_us)
-    }
 }
 
 /// A time in which a producer waited for a partition and got no acknowledgement from it.

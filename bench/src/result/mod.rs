@@ -12,13 +12,13 @@ mod event;
 mod fault;
 mod latency;
 mod observed;
+mod old_places;
 mod plan;
 mod preheat;
 mod read;
 #[cfg(test)]
 mod schema;
 mod series;
-pub(crate) mod stored;
 
 use std::collections::BTreeMap;
 
@@ -27,21 +27,16 @@ use serde::{Deserialize, Serialize};
 pub use advice::{Advice, Fit, Phase, Recommendation};
 pub use application::RateFigures;
 pub use backlog::BacklogFigure;
-pub(crate) use backlog::BacklogReading;
 pub use capacity::{Bottleneck, Capacity};
 pub(crate) use event::{Activity, CALM, EventFigure, ROLLING_RESTART, event_names};
 pub use event::{EventFigures, EventStatus};
-pub use fault::{FaultDelivery, FaultFigures, FaultKind, Gap};
-pub(crate) use fault::{HandBack, hand_back_name};
+pub(crate) use fault::hand_back_name;
+pub use fault::{FaultDelivery, FaultKind, FaultResult, Gap};
 pub use latency::{CurvePoint, Latency, Stages};
 pub use observed::{HostFigures, HostUse, LimitCheck, PartitionFigures, StoredBatches, Throttling};
 pub use plan::{Estimate, Goal, KNEE_RULE, Knee, Lineup, Point, Preference, Question, WorkerClock};
 pub use preheat::Preheat;
-pub use series::{HeatMap, SecondFigures};
-
-pub use crate::released::result::{
-    FaultResult, FsyncFloor, Repetition, RunResult, Second, TargetResult,
-};
+pub use series::{HeatMap, Second};
 
 /// Version of this structure; a reader refuses a newer one.
 pub const VERSION: u32 = 1;
@@ -49,13 +44,12 @@ pub const VERSION: u32 = 1;
 /// What a note says where the figures are those of the load generator.
 pub const DRIVER_BOUND: &str = "the driver, not the broker";
 
-/// The entry of [`TargetFigures::broker`] with the product and its version, if they are known.
+/// The entry of [`TargetResult::broker`] with the product and its version, if they are known.
 pub const PRODUCT: &str = "product";
 
 /// Everything about one `millrace bench run`: `result.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct RunFigures {
+pub struct RunResult {
     /// [`VERSION`] of the program that wrote it.
     pub version: u32,
     /// Whether the figures count.
@@ -68,7 +62,7 @@ pub struct RunFigures {
     pub manifest: Manifest,
     /// One for each broker or cluster, in the order of the command line; of a sweep or a search,
     /// one for each of them at each point.
-    pub targets: Vec<TargetFigures>,
+    pub targets: Vec<TargetResult>,
     /// What a search found, for each broker or cluster.
     #[serde(default)]
     pub knees: Vec<Knee>,
@@ -76,7 +70,7 @@ pub struct RunFigures {
     #[serde(default)]
     pub preheats: Vec<Preheat>,
     /// What the disk alone needs for the same load, if that was asked for.
-    pub fsync_floor: Option<FloorFigures>,
+    pub fsync_floor: Option<FsyncFloor>,
     /// The producer settings that an exploration recommends.
     pub advice: Option<Advice>,
     /// When a signal ended the run, if one did. The figures are those of the part before.
@@ -86,7 +80,7 @@ pub struct RunFigures {
     pub notices: Vec<String>,
 }
 
-impl RunFigures {
+impl RunResult {
     /// One line for each limit that a target missed, including that of a search or an exploration.
     #[must_use]
     pub fn missed_limits(&self) -> Vec<String> {
@@ -121,8 +115,7 @@ impl RunFigures {
 
 /// A bare writer that makes the scenario's bytes durable on the scenario's schedule.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct FloorFigures {
+pub struct FsyncFloor {
     /// From the intended start of a record until it was durable, in microseconds.
     pub latency_us: Latency,
     /// The time of each write with its fdatasync. It counts commits, not records.
@@ -132,7 +125,7 @@ pub struct FloorFigures {
     /// Type, device and options of the file system.
     pub file_system: Option<String>,
     /// The figures of each repetition. A record counts as acknowledged once it is durable.
-    pub repetitions: Vec<RepetitionFigures>,
+    pub repetitions: Vec<Repetition>,
 }
 
 /// What a reader needs to judge a result, and to run it again.
@@ -164,8 +157,7 @@ pub struct Manifest {
 
 /// What one target did; of several repetitions all records together, but where it says otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct TargetFigures {
+pub struct TargetResult {
     /// `millrace`, `kafka` or the address it was reached at, then the settings of its point.
     pub name: String,
     /// Whether the schedule was held and nothing was lost here.
@@ -216,7 +208,7 @@ pub struct TargetFigures {
     /// What dominated, in plain words: linger, batch fill, flush, CPU, network.
     pub note: String,
     /// Each second of the run, warm-up included.
-    pub seconds: Vec<SecondFigures>,
+    pub seconds: Vec<Second>,
     /// Acknowledgement latency over time.
     pub ack_heat_map: HeatMap,
     /// p99 of each repetition in microseconds, in the order they ran: how far the target is
@@ -224,7 +216,7 @@ pub struct TargetFigures {
     pub repetition_ack_p99_us: Vec<f64>,
     /// The figures of each repetition alone, in the same order.
     #[serde(default)]
-    pub repetitions: Vec<RepetitionFigures>,
+    pub repetitions: Vec<Repetition>,
     /// Those figures over five or more repetitions, by the same names.
     #[serde(default)]
     pub estimates: BTreeMap<String, Estimate>,
@@ -235,7 +227,7 @@ pub struct TargetFigures {
     pub point: Option<Point>,
     /// The faults that were injected, in order, over all repetitions.
     #[serde(default)]
-    pub faults: Vec<FaultFigures>,
+    pub faults: Vec<FaultResult>,
     /// For each repetition of a load with events or faults, its calm time and each of them.
     #[serde(default)]
     pub events: Vec<EventFigures>,
@@ -278,12 +270,9 @@ pub struct TargetFigures {
     /// What the application did at each rate of the load or of its search, from the lowest.
     #[serde(default)]
     pub rates: Vec<RateFigures>,
-    /// The read of the backlog in each repetition; empty without a backlog.
-    #[serde(skip)]
-    pub(crate) backlog: Vec<BacklogReading>,
 }
 
-impl TargetFigures {
+impl TargetResult {
     /// A `count` of lost, duplicated or reordered records. Zero is known only if all were read.
     pub(crate) fn checked(&self, count: u64) -> Option<f64> {
         (count > 0 || self.unread_records == 0).then_some(count as f64)
@@ -315,8 +304,7 @@ impl TargetFigures {
 
 /// One repetition of a target's run: what tells a change from noise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct RepetitionFigures {
+pub struct Repetition {
     /// Acknowledged records per second after the warm-up.
     pub throughput_records_per_s: f64,
     /// Median acknowledgement latency in microseconds.
@@ -345,6 +333,16 @@ pub struct RepetitionFigures {
     pub reply_p50_us: Option<f64>,
     /// Its 99th percentile.
     pub reply_p99_us: Option<f64>,
+    /// Bytes of values that all subscriptions together read of a backlog in a second.
+    pub backlog_read_bytes_per_s: Option<f64>,
+    /// From the consumers' first request to the backlog's last record, in microseconds.
+    pub backlog_read_duration_us: Option<f64>,
+    /// CPU time of the broker's processes for each record that a subscription read of it.
+    pub backlog_read_broker_cpu_us_per_record: Option<f64>,
+    /// The same for the consumers.
+    pub backlog_read_client_cpu_us_per_record: Option<f64>,
+    /// Bytes that the disks of the brokers' hosts read meanwhile.
+    pub backlog_read_disk_bytes: Option<f64>,
 }
 
 /// Records counted one by one.

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 
 /// Batches that were read back from the broker, from the middle of the load.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StoredBatches {
     /// How many were read.
     pub count: u64,
@@ -22,7 +21,6 @@ pub struct StoredBatches {
 
 /// The throttle times with which brokers enforced a quota, including the warm-up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Throttling {
     /// The sum over all Produce responses, in ms.
     pub total_ms: u64,
@@ -39,7 +37,6 @@ impl fmt::Display for Throttling {
 
 /// What a timer thread saw of the host after the warm-up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct HostFigures {
     /// How often the timer fired over 1 ms late, not counting its wait for a CPU.
     pub stalls: u64,
@@ -59,7 +56,6 @@ pub struct HostFigures {
 
 /// What one host did after the warm-up, over all repetitions.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct HostUse {
     /// Its ssh destination, its address, or its Kubernetes node and pod.
     pub name: String,
@@ -83,7 +79,6 @@ pub struct HostUse {
 
 /// What one partition delivered to all subscriptions after the warm-up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PartitionFigures {
     /// The number of the partition.
     pub partition: i32,
@@ -97,7 +92,6 @@ pub struct PartitionFigures {
 
 /// A limit of the scenario, and whether a target kept it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LimitCheck {
     /// The limit as it was given.
     pub limit: String,

@@ -77,7 +77,6 @@ pub struct Goal {
 /// What decides among the settings that keep a latency limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Preference {
     /// The least CPU time for each record, of the broker and the clients together
     #[default]
@@ -91,7 +90,6 @@ pub enum Preference {
 /// What an exploration of producer settings is to find.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, Args)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Question {
     /// Limit on acknowledgement latency, in ms; with acks=0, on end-to-end latency
     #[arg(long, value_name = "MS")]

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// The unmeasured load on a Kafka that was started for the run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Preheat {
     /// The target, then the settings of the point that was judged.
     pub name: String,

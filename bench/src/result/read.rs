@@ -5,8 +5,7 @@ use std::path::Path;
 use millrace_engine::text::{self, FileKind, escape_controls};
 use serde::Deserialize;
 
-use super::stored;
-use super::{RunFigures, VERSION};
+use super::{RunResult, VERSION, old_places};
 
 /// What every version of the structure has.
 #[derive(Deserialize)]
@@ -14,17 +13,14 @@ struct Versioned {
     version: u32,
 }
 
-impl RunFigures {
+impl RunResult {
     /// The text of `result.json`, for people too; a figure that is no number is `null` there.
     ///
     /// # Panics
     /// Never: nothing of a result can fail to be written.
     #[must_use]
     pub fn to_json(&self) -> String {
-        let mut figures = self.clone();
-        figures.targets.iter_mut().for_each(stored::encode);
-        let text = serde_json::to_string_pretty(&figures);
-        text.expect("names and numbers can always be written") + "\n"
+        serde_json::to_string_pretty(self).expect("names and numbers can always be written") + "\n"
     }
 
     /// Reads the result in this file, or the `result.json` in this directory.
@@ -52,7 +48,7 @@ impl RunFigures {
             ));
         }
         let mut figures: Self = serde_json::from_str(text).map_err(described)?;
-        figures.targets.iter_mut().for_each(stored::decode);
+        figures.targets.iter_mut().for_each(old_places::decode);
         Ok(figures)
     }
 }
@@ -63,13 +59,13 @@ mod tests {
 
     #[test]
     fn a_result_comes_back_and_a_newer_one_is_refused_by_its_version() {
-        let mut result = RunFigures { version: VERSION, ..RunFigures::default() };
+        let mut result = RunResult { version: VERSION, ..RunResult::default() };
         let text = result.to_json();
-        assert_eq!(RunFigures::from_json(&text).as_ref(), Ok(&result));
+        assert_eq!(RunResult::from_json(&text).as_ref(), Ok(&result));
         result.version += 1;
         let newer = serde_json::json!({ "version": result.version, "figures": "elsewhere" });
-        let refusal = RunFigures::from_json(&newer.to_string()).expect_err("it is newer");
+        let refusal = RunResult::from_json(&newer.to_string()).expect_err("it is newer");
         assert!(refusal.starts_with("the result has format version"), "{refusal}");
-        assert!(RunFigures::from_json("{}").is_err());
+        assert!(RunResult::from_json("{}").is_err());
     }
 }

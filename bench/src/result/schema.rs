@@ -3,10 +3,9 @@
 use serde_json::{Value, json};
 
 use super::{
-    Advice, CurvePoint, Estimate, FaultFigures, FloorFigures, Gap, Goal, HeatMap, HostFigures,
-    Knee, Latency, LimitCheck, Manifest, PartitionFigures, Phase, Point, Recommendation,
-    RepetitionFigures, RunFigures, SecondFigures, Stages, StoredBatches, TargetFigures,
-    WorkerClock,
+    Advice, CurvePoint, Estimate, FaultResult, FsyncFloor, Gap, Goal, HeatMap, HostFigures, Knee,
+    Latency, LimitCheck, Manifest, PartitionFigures, Phase, Point, Recommendation, Repetition,
+    RunResult, Second, Stages, StoredBatches, TargetResult, WorkerClock,
 };
 
 const SCHEMA: &str = include_str!("../../../docs/bench-result.schema.json");
@@ -52,13 +51,13 @@ fn check(schema: &Value, root: &Value, value: &Value, path: &str) -> Result<(), 
     Ok(())
 }
 
-fn check_result(result: &RunFigures) -> Result<(), String> {
+fn check_result(result: &RunResult) -> Result<(), String> {
     let schema: Value = serde_json::from_str(SCHEMA).expect("the schema is JSON");
     check(&schema, &schema, &serde_json::to_value(result).expect("it is plain data"), "result")
 }
 
 /// A result with a value in every field.
-fn full() -> RunFigures {
+fn full() -> RunResult {
     let some = Some(1.5);
     let latency = Latency {
         mean: some,
@@ -80,7 +79,7 @@ fn full() -> RunFigures {
         delivered_us: known.clone(),
     };
     let fsync_floor = Some(floor(&latency));
-    let target = TargetFigures {
+    let target = TargetResult {
         invalid_reason: Some("why".to_owned()),
         broker: [("a".to_owned(), "b".to_owned())].into(),
         ack_latency_us: latency.clone(),
@@ -99,7 +98,7 @@ fn full() -> RunFigures {
         repetitions: vec![repetition()],
         estimates: [("a".to_owned(), Estimate::default())].into(),
         point: Some(Point::default()),
-        faults: vec![fault(), FaultFigures::default()],
+        faults: vec![fault(), FaultResult::default()],
         events: vec![event(), super::EventFigures::default()],
         ..observed()
     };
@@ -113,11 +112,11 @@ fn full() -> RunFigures {
     let invalid_reason = Some("why".to_owned());
     let knees = vec![Knee { searches_records_per_s: vec![some, None], ..Knee::default() }];
     let targets = vec![target];
-    RunFigures { invalid_reason, manifest, knees, targets, fsync_floor, ..advised() }
+    RunResult { invalid_reason, manifest, knees, targets, fsync_floor, ..advised() }
 }
 
-fn observed() -> TargetFigures {
-    TargetFigures {
+fn observed() -> TargetResult {
+    TargetResult {
         phase: Some(Phase::Effect),
         topic: [("a".to_owned(), "b".to_owned())].into(),
         stored_batches: Some(StoredBatches::default()),
@@ -145,15 +144,15 @@ fn observed() -> TargetFigures {
             super::RateFigures { keeps_up: Some(true), ..Default::default() },
         ],
         limits: vec![LimitCheck { measured: Some(1.5), ..LimitCheck::default() }],
-        ..TargetFigures::default()
+        ..TargetResult::default()
     }
 }
 
-fn advised() -> RunFigures {
+fn advised() -> RunResult {
     let best =
         Recommendation { ties: vec![vec!["acks=1".to_owned()]], ..Recommendation::default() };
     let advice = Some(Advice { recommendations: vec![best], ..Advice::default() });
-    RunFigures {
+    RunResult {
         advice,
         preheats: vec![super::Preheat {
             broker_cpu_us_per_record: vec![1.5],
@@ -161,26 +160,27 @@ fn advised() -> RunFigures {
         }],
         cut_short: Some("then".to_owned()),
         notices: vec!["a".to_owned()],
-        ..RunFigures::default()
+        ..RunResult::default()
     }
 }
 
-fn floor(latency: &Latency) -> FloorFigures {
-    FloorFigures {
+fn floor(latency: &Latency) -> FsyncFloor {
+    FsyncFloor {
         latency_us: latency.clone(),
         file_system: Some("ext4".to_owned()),
-        repetitions: vec![repetition(), RepetitionFigures::default()],
-        ..FloorFigures::default()
+        repetitions: vec![repetition(), Repetition::default()],
+        ..FsyncFloor::default()
     }
 }
 
-fn fault() -> FaultFigures {
-    FaultFigures {
+fn fault() -> FaultResult {
+    FaultResult {
         was_controller: Some(true),
         ended_s: Some(1.5),
         recovered_s: Some(1.5),
         longest_gap: Some(Gap::default()),
-        ..FaultFigures::default()
+        hand_back_gap_us: Some(1.5),
+        ..FaultResult::default()
     }
 }
 
@@ -201,9 +201,9 @@ fn event() -> super::EventFigures {
     }
 }
 
-fn second() -> SecondFigures {
+fn second() -> Second {
     let some = Some(1.5);
-    SecondFigures {
+    Second {
         ack_p50_us: some,
         ack_p99_us: some,
         ack_max_us: some,
@@ -218,13 +218,13 @@ fn second() -> SecondFigures {
         host_stall_us: some,
         core_loads: vec![0.5],
         metrics: [("a".to_owned(), 1.5)].into(),
-        ..SecondFigures::default()
+        ..Second::default()
     }
 }
 
-fn repetition() -> RepetitionFigures {
+fn repetition() -> Repetition {
     let some = Some(1.5);
-    RepetitionFigures {
+    Repetition {
         ack_p50_us: some,
         ack_p99_us: some,
         ack_p99_9_us: some,
@@ -235,16 +235,18 @@ fn repetition() -> RepetitionFigures {
         commit_p99_us: some,
         client_cpu_us_per_record: some,
         judged_latency_us: some,
+        backlog_read_bytes_per_s: some,
+        backlog_read_disk_bytes: some,
         commits_per_s: some,
-        ..RepetitionFigures::default()
+        ..Repetition::default()
     }
 }
 
 #[test]
 fn the_schema_has_every_field_with_its_type() {
     check_result(&full()).expect("every field with a value");
-    let target = TargetFigures::default();
-    check_result(&RunFigures { targets: vec![target], ..RunFigures::default() })
+    let target = TargetResult::default();
+    check_result(&RunResult { targets: vec![target], ..RunResult::default() })
         .expect("every field that can be null is");
 }
 

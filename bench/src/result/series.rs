@@ -6,8 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// One second of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct SecondFigures {
+pub struct Second {
     /// Seconds since the start of the load, the warm-up included, when it began.
     pub at_s: u32,
     /// Whether it belongs to the warm-up, which no other figure includes.

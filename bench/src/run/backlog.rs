@@ -11,7 +11,7 @@ use super::consumers::Read;
 use crate::{
     accounting::{both, disk_read_bytes, process::Usage},
     latency::microseconds,
-    result::BacklogFigure,
+    result::Repetition,
 };
 
 /// The counters at one end of the read.
@@ -51,13 +51,14 @@ pub struct BacklogRead {
 }
 
 impl BacklogRead {
-    /// The figures that are known, given what each subscription `read`; none if nothing arrived.
-    pub fn figures(&self, read: &[Read], record_bytes: f64) -> Vec<(BacklogFigure, f64)> {
+    /// A repetition with only the figures of the backlog, given what each subscription `read`.
+    /// It has none if nothing arrived.
+    pub fn figures(&self, read: &[Read], record_bytes: f64) -> Repetition {
         let bytes = read.iter().map(|it| it.bytes).sum::<u64>() as f64;
         let ended = read.iter().map(|it| it.last_delivered).max().unwrap_or_default();
         let duration = ended.saturating_sub(self.began);
         if duration.is_zero() {
-            return Vec::new();
+            return Repetition::default();
         }
         let Self { before, after, .. } = *self;
         let per_record = |(from, to): (Duration, Duration)| {
@@ -66,14 +67,14 @@ impl BacklogRead {
         let (broker, client) =
             (before.broker_cpu.zip(after.broker_cpu), (before.client_cpu, after.client_cpu));
         let disk = before.disk_read_bytes.zip(after.disk_read_bytes);
-        let figures = [
-            (BacklogFigure::BytesPerS, Some(bytes / duration.as_secs_f64())),
-            (BacklogFigure::DurationUs, Some(microseconds(duration))),
-            (BacklogFigure::BrokerCpuUsPerRecord, broker.map(per_record)),
-            (BacklogFigure::ClientCpuUsPerRecord, Some(per_record(client))),
-            (BacklogFigure::DiskBytes, disk.map(|(from, to)| to.saturating_sub(from) as f64)),
-        ];
-        figures.into_iter().filter_map(|(figure, value)| Some((figure, value?))).collect()
+        Repetition {
+            backlog_read_bytes_per_s: Some(bytes / duration.as_secs_f64()),
+            backlog_read_duration_us: Some(microseconds(duration)),
+            backlog_read_broker_cpu_us_per_record: broker.map(per_record),
+            backlog_read_client_cpu_us_per_record: Some(per_record(client)),
+            backlog_read_disk_bytes: disk.map(|(from, to)| to.saturating_sub(from) as f64),
+            ..Repetition::default()
+        }
     }
 }
 
@@ -93,15 +94,19 @@ mod tests {
         let mut backlog = BacklogRead { began: ms(3_000), before, after };
         let read = |at| Read { bytes: 100_000, last_delivered: ms(at), ..Read::default() };
         let read = [read(3_500), read(3_250)];
-        let expected: Vec<_> =
-            BacklogFigure::ALL.into_iter().zip([400_000.0, 500_000.0, 3.0, 2.0, 30.0]).collect();
+        let mut expected = Repetition {
+            backlog_read_bytes_per_s: Some(400_000.0),
+            backlog_read_duration_us: Some(500_000.0),
+            backlog_read_broker_cpu_us_per_record: Some(3.0),
+            backlog_read_client_cpu_us_per_record: Some(2.0),
+            backlog_read_disk_bytes: Some(30.0),
+            ..Repetition::default()
+        };
         assert_eq!(backlog.figures(&read, 100.0), expected);
-        assert_eq!(backlog.figures(&[Read::default()], 100.0), []);
+        assert_eq!(backlog.figures(&[Read::default()], 100.0), Repetition::default());
         backlog.after = Counters::take(&[], Usage { cpu: ms(704), rss_bytes: 0 });
-        assert_eq!(
-            backlog.figures(&read, 100.0),
-            [0, 1, 3].map(|at| expected[at]),
-            "a remote broker"
-        );
+        expected.backlog_read_broker_cpu_us_per_record = None;
+        expected.backlog_read_disk_bytes = None;
+        assert_eq!(backlog.figures(&read, 100.0), expected, "a remote broker");
     }
 }

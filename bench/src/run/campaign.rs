@@ -28,7 +28,7 @@ use super::{
 use crate::{
     hosts::VERSION,
     result::Lineup,
-    scenario::Workload,
+    scenario::Scenario,
     secrets::{hidden, hidden_in_target, hide_in_scenario, write_private},
 };
 
@@ -51,7 +51,7 @@ pub struct Campaign {
     /// How often each kind of load has come up, by its checksum.
     counts: BTreeMap<u32, u32>,
     targets: usize,
-    finished: Vec<Workload>,
+    finished: Vec<Scenario>,
     restored: usize,
     saved: usize,
     failure: Option<String>,
@@ -66,7 +66,7 @@ pub(super) struct Slot {
 impl Campaign {
     /// A new campaign in `out`. `hosts` describes where its brokers and clients run.
     #[must_use]
-    pub fn new(out: &Path, scenario: &Workload, lineup: &Lineup, hosts: &str) -> Self {
+    pub fn new(out: &Path, scenario: &Scenario, lineup: &Lineup, hosts: &str) -> Self {
         let targets = lineup.targets.iter().map(|it| hidden_in_target(it));
         let targets: Vec<_> =
             targets.chain(lineup.bootstrap_server.as_deref().map(hidden)).collect();
@@ -119,7 +119,7 @@ impl Campaign {
         self.is_claimed = true;
         self.earlier_conditions = self.read(CONDITIONS).unwrap_or_default();
         self.conditions = self.earlier_conditions.clone();
-        let mut by_target: BTreeMap<String, Vec<Workload>> = BTreeMap::new();
+        let mut by_target: BTreeMap<String, Vec<Scenario>> = BTreeMap::new();
         for (target, load) in self.files().filter_map(|it| self.read_key(&it)) {
             by_target.entry(target).or_default().push(load);
         }
@@ -131,19 +131,19 @@ impl Campaign {
 
     /// The loads that [`Campaign::resume`] found for the target that has the most left to do.
     #[must_use]
-    pub fn finished_loads(&self) -> &[Workload] {
+    pub fn finished_loads(&self) -> &[Scenario] {
         &self.finished
     }
 
     /// The target and the scenario of a saved load.
-    fn read_key(&self, file: &Path) -> Option<(String, Workload)> {
+    fn read_key(&self, file: &Path) -> Option<(String, Scenario)> {
         let (key, _): (String, IgnoredAny) = self.read(file.file_stem()?.to_str()?)?;
         let mut parts = key.splitn(3, '\n');
-        Some((parts.next()?.to_owned(), Workload::parse("a saved load", parts.nth(1)?).ok()?))
+        Some((parts.next()?.to_owned(), Scenario::parse("a saved load", parts.nth(1)?).ok()?))
     }
 
     /// The place of the next load, which puts `scenario` on `target`.
-    pub(super) fn next(&mut self, target: &str, scenario: &Workload, samples: &[Vec<u8>]) -> Slot {
+    pub(super) fn next(&mut self, target: &str, scenario: &Scenario, samples: &[Vec<u8>]) -> Slot {
         // The samples of a topic differ from run to run.
         let of_file = samples.iter().filter(|_| !scenario.payload_file.is_empty());
         let values = of_file.fold(0_u32, |sum, it| sum.rotate_left(1) ^ murmur2(it));
@@ -246,7 +246,7 @@ impl Campaign {
     }
 }
 
-fn without_secrets(scenario: &Workload) -> String {
+fn without_secrets(scenario: &Scenario) -> String {
     let mut toml = scenario.to_toml();
     hide_in_scenario(&mut toml);
     toml

@@ -6,7 +6,7 @@ use super::{measurement::Measurement, summary::value_bytes};
 use crate::{
     accounting::{DiskSpent, Spent},
     result::{Bottleneck, Capacity},
-    scenario::Workload,
+    scenario::Scenario,
     spread::Spread,
 };
 
@@ -18,7 +18,7 @@ pub(super) const FULL: f64 = 0.9;
 const OWN_CORES_MIN: f64 = 0.5;
 
 /// The medians over `loads`; `None` without shaped batches.
-pub fn figures(loads: &[Measurement], scenario: &Workload) -> Option<Capacity> {
+pub fn figures(loads: &[Measurement], scenario: &Scenario) -> Option<Capacity> {
     let median = |of: &dyn Fn(&Measurement) -> Option<f64>| {
         Some(Spread::of(loads.iter().filter_map(of)).median).filter(|it| it.is_finite())
     };
@@ -57,27 +57,27 @@ pub fn figures(loads: &[Measurement], scenario: &Workload) -> Option<Capacity> {
 }
 
 /// The whole seconds between the warm-up and the end, if there are any.
-fn seconds(load: &Measurement, scenario: &Workload) -> Option<Range<usize>> {
+fn seconds(load: &Measurement, scenario: &Scenario) -> Option<Range<usize>> {
     let start = usize::try_from(scenario.warmup().as_secs()).ok()?;
     let end = usize::try_from(load.end(scenario).as_secs()).ok()?;
     (start < end).then_some(start..end)
 }
 
 /// What these seconds took, if the brokers can be seen.
-fn spent(load: &Measurement, scenario: &Workload) -> Option<Spent> {
+fn spent(load: &Measurement, scenario: &Scenario) -> Option<Spent> {
     let Range { start, end } = seconds(load, scenario)?;
     let spent = load.samples.get(end)?.since(load.samples.get(start)?);
     (spent.broker_cpu.is_some() && !spent.time.is_zero()).then_some(spent)
 }
 
 /// What the brokers' disks did in these seconds, if they can be seen.
-fn disk_spent(load: &Measurement, scenario: &Workload) -> Option<DiskSpent> {
+fn disk_spent(load: &Measurement, scenario: &Scenario) -> Option<DiskSpent> {
     let Range { start, end } = seconds(load, scenario)?;
     load.disk_samples.get(end)?.as_ref()?.since(load.disk_samples.get(start)?.as_ref()?)
 }
 
 /// The bytes of the values that were acknowledged in these seconds.
-fn acknowledged_bytes(load: &Measurement, scenario: &Workload) -> Option<f64> {
+fn acknowledged_bytes(load: &Measurement, scenario: &Scenario) -> Option<f64> {
     let Range { start, end } = seconds(load, scenario)?;
     let records: u64 =
         load.acks.seconds.iter().take(end).skip(start).map(|it| it.acknowledged).sum();
@@ -95,7 +95,7 @@ fn bottleneck(client_busy_share: f64, broker: Option<(f64, f64)>) -> Bottleneck 
 }
 
 /// A notice for each way in which `loads` had another shape or length than was asked for.
-pub fn notices(scenario: &Workload, loads: &[Measurement]) -> Vec<String> {
+pub fn notices(scenario: &Scenario, loads: &[Measurement]) -> Vec<String> {
     let mut notices = Vec::new();
     if loads.iter().any(|it| it.handed.limited_at.is_some()) {
         notices.push("a load reached --write-limit, and was shorter than --duration".to_owned());
@@ -153,12 +153,12 @@ mod tests {
 
     /// The first second is the warm-up.
     fn capacity(load: Measurement) -> Capacity {
-        let scenario = Workload {
+        let scenario = Scenario {
             batch_records: 1,
             record_size_bytes: 100,
             warmup_s: 1,
             duration_s: 2,
-            ..Workload::default()
+            ..Scenario::default()
         };
         figures(&[load], &scenario).expect("it is shaped")
     }

@@ -10,7 +10,7 @@ use crate::{
     accounting::prometheus::Endpoint,
     payload::new_run,
     preflight::{Access, Preflight},
-    scenario::Workload,
+    scenario::Scenario,
     security,
     topic::{self, TEMPORARY_TOPIC},
 };
@@ -20,7 +20,7 @@ use crate::{
 pub(super) struct ClusterCheck {
     /// What is known without the clusters.
     pub found: Preflight,
-    pub loads: Vec<Workload>,
+    pub loads: Vec<Scenario>,
     pub addresses: Vec<String>,
     /// Whether the clients have the credentials of the loads.
     pub knows_clients: bool,
@@ -30,7 +30,7 @@ pub(super) struct ClusterCheck {
 
 impl ClusterCheck {
     /// The same check with each load changed.
-    pub fn with_loads(self, change: impl Fn(&Workload) -> Result<Workload>) -> Result<Self> {
+    pub fn with_loads(self, change: impl Fn(&Scenario) -> Result<Scenario>) -> Result<Self> {
         Ok(Self { loads: self.loads.iter().map(change).collect::<Result<_>>()?, ..self })
     }
 
@@ -74,7 +74,7 @@ impl ClusterCheck {
 
 /// Whether the cluster at `servers` would create a topic with `count` replicas. Per-core listeners
 /// look like brokers, so counting would not do.
-pub(super) fn accepts_replicas(load: &Workload, servers: &str, count: i16) -> Result<bool> {
+pub(super) fn accepts_replicas(load: &Scenario, servers: &str, count: i16) -> Result<bool> {
     let mut admin = security::admin(servers, &load.producer_security().build()?)?;
     let name = format!("{TEMPORARY_TOPIC}replicas");
     let topic = NewTopic { partitions: 1, replication_factor: count, ..NewTopic::new(name) };

@@ -6,7 +6,7 @@ use millrace_engine::text::shown_value;
 use millrace_net::client::murmur2::murmur2;
 
 use super::{host_watch::HostLoad, measurement::Measurement};
-use crate::{accounting::host, scenario::Workload, target::Target};
+use crate::{accounting::host, scenario::Scenario, target::Target};
 
 /// Facts by name, for each subject. The text after a line break tells alike subjects apart.
 pub(super) type Conditions = BTreeMap<String, BTreeMap<String, String>>;
@@ -18,7 +18,7 @@ const OWN_TO_A_NODE: [&str; 7] =
 /// The facts of a host that can change its speed.
 const OF_A_HOST: [&str; 6] = ["cores", "cpu", "cpu_governor", "kernel", "machine", "mitigations"];
 
-pub(super) fn of(target: &Target, scenario: &Workload, load: &Measurement) -> Conditions {
+pub(super) fn of(target: &Target, scenario: &Scenario, load: &Measurement) -> Conditions {
     let kept = |facts: &BTreeMap<String, String>, is_kept: &dyn Fn(&str) -> bool| {
         let facts = facts.iter().filter(|(name, _)| is_kept(name));
         facts.map(|(name, value)| (name.clone(), shown_value(name, value))).collect()
@@ -27,7 +27,7 @@ pub(super) fn of(target: &Target, scenario: &Workload, load: &Measurement) -> Co
     let broker = kept(&load.broker, &|fact| {
         !(OWN_TO_A_NODE.iter().any(|it| fact.contains(it)) || is_started && fact == "cluster.id")
     });
-    let Workload { partitions, replication_factor, .. } = scenario;
+    let Scenario { partitions, replication_factor, .. } = scenario;
     let shape = format!("{:?}", (partitions, replication_factor, scenario.topic_configs()));
     let topic = format!("the topic on {name}\n{}", murmur2(shape.as_bytes()));
     let mut all = Conditions::from([

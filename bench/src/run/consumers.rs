@@ -17,7 +17,7 @@ use crate::{
     latency::Distribution,
     recording::{Moments, Sketch},
     records::Records,
-    scenario::Workload,
+    scenario::Scenario,
 };
 
 /// What one subscription got, or one of its readers.
@@ -74,7 +74,7 @@ impl Read {
     pub fn take_all(
         &mut self,
         arrivals: &[Arrival],
-        scenario: &Workload,
+        scenario: &Scenario,
         records: &Records,
         ledger: &Mutex<Ledger>,
     ) -> usize {
@@ -88,7 +88,7 @@ impl Read {
         sound.into_iter().filter(|(arrival, is_new)| self.take(arrival, *is_new, scenario)).count()
     }
 
-    fn take(&mut self, arrival: &Arrival, is_new: bool, scenario: &Workload) -> bool {
+    fn take(&mut self, arrival: &Arrival, is_new: bool, scenario: &Scenario) -> bool {
         let Arrival { partition, stamp, bytes, readable, delivered, .. } = *arrival;
         let counts = stamp.due >= scenario.warmup();
         if !self.received.note(partition, stamp, counts, is_new) {
@@ -154,7 +154,7 @@ mod tests {
     #[test]
     fn a_record_that_is_cut_or_has_another_key_or_topic_was_not_delivered() {
         let scenario =
-            Workload { keys: 5, topics: 2, record_size_bytes: 99, ..Workload::default() };
+            Scenario { keys: 5, topics: 2, record_size_bytes: 99, ..Scenario::default() };
         let delivered = Duration::from_secs(9);
         let stamp = Stamp { producer: 0, sequence: 7, due: delivered };
         let mut read = Read::default();

@@ -16,8 +16,8 @@ use super::{
 use crate::{
     latency::{Distribution, Interval, write_log},
     product, report,
-    result::{Recommendation, RunFigures, TargetFigures},
-    scenario::Workload,
+    result::{Recommendation, RunResult, TargetResult},
+    scenario::Scenario,
     topic::TEMPORARY_TOPIC,
 };
 
@@ -31,7 +31,7 @@ const UNSTAMPED: &str = "templated records have no stamp, so they are not read b
 #[derive(Debug)]
 pub struct Recorded {
     /// The figures.
-    pub result: RunFigures,
+    pub result: RunResult,
     pub(crate) logs: Vec<Log>,
 }
 
@@ -44,29 +44,24 @@ pub(crate) struct Log {
 }
 
 impl Recorded {
-    pub(super) fn new(result: RunFigures) -> Self {
+    pub(super) fn new(result: RunResult) -> Self {
         Self { result, logs: Vec::new() }
     }
 
     /// Adds the figures of a target, and the logs of its `loads`.
-    pub(super) fn add(
-        &mut self,
-        target: TargetFigures,
-        scenario: &Workload,
-        loads: &[Measurement],
-    ) {
+    pub(super) fn add(&mut self, target: TargetResult, scenario: &Scenario, loads: &[Measurement]) {
         self.invalidate(&target);
         self.add_logs(&target.name, scenario, loads);
         self.note_differences(scenario, loads);
         self.result.targets.push(target);
     }
 
-    pub(super) fn add_logs(&mut self, name: &str, scenario: &Workload, loads: &[Measurement]) {
+    pub(super) fn add_logs(&mut self, name: &str, scenario: &Scenario, loads: &[Measurement]) {
         self.logs.extend(Log::of(name, scenario, loads));
     }
 
     /// Adds a notice for each thing in which `loads` differed from `scenario`.
-    pub(super) fn note_differences(&mut self, scenario: &Workload, loads: &[Measurement]) {
+    pub(super) fn note_differences(&mut self, scenario: &Scenario, loads: &[Measurement]) {
         let mut notices =
             loads.first().map(|it| read_back::differences(scenario, &it.topic)).unwrap_or_default();
         let sent = scenario.compression_type.to_ascii_lowercase();
@@ -125,7 +120,7 @@ impl Recorded {
     }
 
     /// Makes all invalid if `target` is; the first reason stays.
-    pub(super) fn invalidate(&mut self, target: &TargetFigures) {
+    pub(super) fn invalidate(&mut self, target: &TargetResult) {
         if let Some(reason) = &target.invalid_reason {
             self.result.valid = false;
             self.result.invalid_reason.get_or_insert_with(|| format!("{}: {reason}", target.name));
@@ -143,10 +138,10 @@ impl Recorded {
 }
 
 /// Writes the files of a result to the folder `out`.
-pub(crate) fn write_files(result: &RunFigures, logs: &[Log], out: &Path) -> io::Result<()> {
+pub(crate) fn write_files(result: &RunResult, logs: &[Log], out: &Path) -> io::Result<()> {
     fs::create_dir_all(out)?;
     // The advice of a result that is replaced would pass for that of the new one.
-    let replaced = RunFigures::read(out).ok().and_then(|it| it.advice);
+    let replaced = RunResult::read(out).ok().and_then(|it| it.advice);
     for best in replaced.iter().flat_map(|it| &it.recommendations) {
         let _gone_already = fs::remove_file(out.join(properties_name(best)));
     }
@@ -181,7 +176,7 @@ type Pick = fn(&Measurement) -> Option<Distribution>;
 
 impl Log {
     /// The logs of a target.
-    fn of(target: &str, scenario: &Workload, loads: &[Measurement]) -> Vec<Self> {
+    fn of(target: &str, scenario: &Scenario, loads: &[Measurement]) -> Vec<Self> {
         let Some(started) = loads.first().and_then(|load| load.started) else {
             return Vec::new();
         };

@@ -37,8 +37,8 @@ use crate::{
     latency::Distribution,
     payload::new_run,
     random::Random,
-    result::{FloorFigures, RepetitionFigures},
-    scenario::{Mode, Timetable, Workload},
+    result::{FsyncFloor, Repetition},
+    scenario::{Mode, Scenario, Timetable},
     settings::first_broken,
 };
 
@@ -94,7 +94,7 @@ impl FloorWriter {
     ///
     /// # Errors
     /// If the scenario has no single schedule, or the file cannot be written.
-    pub fn create(directory: &Path, scenario: &Workload) -> Result<Self> {
+    pub fn create(directory: &Path, scenario: &Scenario) -> Result<Self> {
         first_broken(&[
             (scenario.mode == Mode::Paced, "--fsync-floor needs a schedule; use --mode paced"),
             (scenario.vary.is_empty(), "--fsync-floor needs a single load, not a sweep"),
@@ -115,7 +115,7 @@ impl FloorWriter {
     /// Measures one repetition, while `client_sets` send the same load to the sink.
     pub(super) fn measure(
         &mut self,
-        (scenario, samples): (&Workload, &[Vec<u8>]),
+        (scenario, samples): (&Scenario, &[Vec<u8>]),
         client_sets: &mut [Box<dyn ClientSet>],
         broker_cpus: &[usize],
         disk_was_idle: Option<bool>,
@@ -162,13 +162,13 @@ impl FloorWriter {
     }
 
     /// The figures of all repetitions of `scenario` so far.
-    pub(super) fn result(&self, scenario: &Workload) -> FloorFigures {
+    pub(super) fn result(&self, scenario: &Scenario) -> FsyncFloor {
         let (mut latency, mut commits) = (Distribution::new(), Distribution::new());
         for turn in &self.turns {
             latency.add(&turn.latency);
             commits.add(&turn.commits);
         }
-        FloorFigures {
+        FsyncFloor {
             latency_us: latency.published(),
             commit_us: commits.published(),
             direct: self.file.is_direct,
@@ -184,16 +184,16 @@ fn failure(directory: &Path, error: &io::Error) -> ClientError {
 }
 
 impl Turn {
-    fn repetition(&self, scenario: &Workload) -> RepetitionFigures {
+    fn repetition(&self, scenario: &Scenario) -> Repetition {
         let measured =
             super::summary::measured_time(scenario, scenario.end(), self.last, &self.latency);
-        RepetitionFigures {
+        Repetition {
             throughput_records_per_s: self.latency.count() as f64 / measured.as_secs_f64(),
             ack_p50_us: self.latency.beyond_us(2),
             ack_p99_us: self.latency.beyond_us(100),
             ack_p99_9_us: self.latency.beyond_us(1_000),
             disk_was_idle: self.disk_was_idle,
-            ..RepetitionFigures::default()
+            ..Repetition::default()
         }
     }
 }
@@ -207,7 +207,7 @@ trait Device {
 }
 
 /// Commits the records of `arrivals` in an open loop: each commit takes all that are due.
-fn follow(arrivals: &Timetable, scenario: &Workload, device: &mut impl Device) -> io::Result<Turn> {
+fn follow(arrivals: &Timetable, scenario: &Scenario, device: &mut impl Device) -> io::Result<Turn> {
     let all = arrivals.merged();
     let mut schedule = all.of_producer(0).peekable();
     let (mut turn, mut group) = (Turn::default(), Vec::new());

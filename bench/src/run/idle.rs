@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::measurement::{Measurement, interrupted};
 use crate::{
     accounting::DiskActivity,
-    scenario::{Mode, Workload},
+    scenario::{Mode, Scenario},
     target::Target,
     topic::TEMPORARY_TOPIC,
 };
@@ -77,7 +77,7 @@ pub struct Disks {
 
 impl Disks {
     /// Asks the `targets` on this host for their log directories. `floor` is the fsync floor's.
-    pub fn of(targets: &[Target], scenario: &Workload, floor: Option<PathBuf>) -> Result<Self> {
+    pub fn of(targets: &[Target], scenario: &Scenario, floor: Option<PathBuf>) -> Result<Self> {
         let mut are_used = floor.is_some();
         let mut directories = Vec::from_iter(floor);
         for target in targets.iter().filter(|target| target.is_local()) {
@@ -89,7 +89,7 @@ impl Disks {
 
     /// Waits before a load of `scenario`, for as long as `go_on` agrees. Returns whether the disks
     /// became idle, or `None` if nothing that is measured uses them.
-    pub fn wait(&self, scenario: &Workload, go_on: &dyn Fn() -> bool) -> Result<Option<bool>> {
+    pub fn wait(&self, scenario: &Scenario, go_on: &dyn Fn() -> bool) -> Result<Option<bool>> {
         let mut host = ThisHost { disks: self, began: Instant::now(), syncing: None, go_on };
         let limit = limit(scenario).max(self.last_limit).min(host.most());
         self.are_used.then(|| wait(&mut host, limit)).transpose()
@@ -106,7 +106,7 @@ impl Disks {
     }
 
     /// Notes what a load of `scenario` leaves behind.
-    pub fn note(&mut self, scenario: &Workload, load: &Measurement) {
+    pub fn note(&mut self, scenario: &Scenario, load: &Measurement) {
         self.deleted.clone_from(&load.deleted);
         self.last_limit = limit(scenario);
     }
@@ -129,7 +129,7 @@ impl Disks {
 }
 
 /// How long idle disks are waited for, before and after a load of `scenario`.
-fn limit(scenario: &Workload) -> Duration {
+fn limit(scenario: &Scenario) -> Duration {
     let records = scenario.rate.max(scenario.ramp_from) * scenario.end().as_secs_f64();
     let bytes = match (scenario.mode, scenario.write_limit_bytes) {
         (Mode::Saturate, 0) => return WAIT_MAX,

@@ -22,14 +22,14 @@ use crate::{
     payload::{Stamp, new_run},
     recording::Partition,
     records::Records,
-    scenario::{Driver, Timetable, Workload},
+    scenario::{Driver, Scenario, Timetable},
 };
 
 /// One load on one target.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Job {
     /// The load.
-    pub scenario: Workload,
+    pub scenario: Scenario,
     /// When its records are due.
     pub arrivals: Timetable,
     /// The values, if they come from a file or a topic.
@@ -71,7 +71,7 @@ impl SetPosition {
 
 impl Job {
     /// With a number of its own; fails when the scenario's trace cannot be read.
-    pub fn new(scenario: &Workload, servers: &str, topics: Vec<TopicPart>) -> Result<Self> {
+    pub fn new(scenario: &Scenario, servers: &str, topics: Vec<TopicPart>) -> Result<Self> {
         Ok(Self {
             scenario: scenario.clone(),
             arrivals: scenario.timetable()?,
@@ -86,7 +86,7 @@ impl Job {
 
     /// The same for a load with one topic, which is read from `starts` on.
     pub fn on_topic(
-        scenario: &Workload,
+        scenario: &Scenario,
         servers: &str,
         name: &str,
         starts: Vec<(i32, i64)>,

@@ -9,8 +9,8 @@ use super::{Recorded, Runner, application, interrupted, order, summary, verdict}
 use crate::{
     arrivals::Pattern,
     latency::{BEYOND_MIN, microseconds},
-    result::{Goal, Knee, TargetFigures},
-    scenario::{Mode, Workload},
+    result::{Goal, Knee, TargetResult},
+    scenario::{Mode, Scenario},
     settings::first_broken,
     spread::Spread,
 };
@@ -23,7 +23,7 @@ impl Runner<'_> {
     ///
     /// # Errors
     /// As [`Runner::execute`], and as [`check_search`].
-    pub fn search_knee(&mut self, scenario: &Workload, goal: Goal) -> Result<Recorded> {
+    pub fn search_knee(&mut self, scenario: &Scenario, goal: Goal) -> Result<Recorded> {
         check_search(scenario, goal)?;
         let scenario = &scenario.at(&[])?;
         let mut found = self.begin(scenario, None)?;
@@ -33,7 +33,7 @@ impl Runner<'_> {
         for at in order(self.targets.len(), goal.searches) {
             let holds = |rate| {
                 let miss =
-                    self.probe(&Workload { rate, ..scenario.clone() }, at, goal, &mut found)?;
+                    self.probe(&Scenario { rate, ..scenario.clone() }, at, goal, &mut found)?;
                 Ok(miss.map(|cause| limits[at] = cause).is_none())
             };
             match search(scenario.rate, least_rate(scenario, goal), holds) {
@@ -67,7 +67,7 @@ impl Runner<'_> {
     /// Why one load misses the goal, if it does. A lost or refused record makes the run invalid.
     fn probe(
         &mut self,
-        scenario: &Workload,
+        scenario: &Scenario,
         at: usize,
         goal: Goal,
         found: &mut Recorded,
@@ -90,7 +90,7 @@ impl Runner<'_> {
         let miss = (!holds).then(|| result.invalid_reason.as_deref().unwrap_or(cause).to_owned());
         let note = format!("{}: {cause}", if holds { "holds" } else { "fails" });
         let settings = [format!("rate={}", scenario.rate)];
-        found.result.targets.push(TargetFigures { note, ..result }.at_point(&settings));
+        found.result.targets.push(TargetResult { note, ..result }.at_point(&settings));
         Ok(miss)
     }
 }
@@ -99,7 +99,7 @@ impl Runner<'_> {
 ///
 /// # Errors
 /// With the flag to change.
-pub fn check_search(scenario: &Workload, goal: Goal) -> Result<()> {
+pub fn check_search(scenario: &Scenario, goal: Goal) -> Result<()> {
     scenario.at(&[])?;
     let has_rate = scenario.mode == Mode::Paced
         && scenario.arrivals != Pattern::Trace
@@ -133,7 +133,7 @@ pub fn check_search(scenario: &Workload, goal: Goal) -> Result<()> {
     first_broken(&rules)
 }
 
-fn least_rate(scenario: &Workload, goal: Goal) -> f64 {
+fn least_rate(scenario: &Scenario, goal: Goal) -> f64 {
     (BEYOND_MIN as f64 * 100.0 / (100.0 - goal.percentile)).round() / scenario.duration_s as f64
 }
 

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{payload::Stamp, scenario::Workload};
+use crate::{payload::Stamp, scenario::Scenario};
 
 /// A topic of a load, or a consumer's part of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ pub fn parts_of(topics: &[TopicPart], number: usize, consumers: usize) -> Vec<To
 }
 
 /// The number of the topic that a record is sent to.
-pub fn topic_of(stamp: Stamp, scenario: &Workload) -> u64 {
+pub fn topic_of(stamp: Stamp, scenario: &Scenario) -> u64 {
     let (topics, producers) = (u64::from(scenario.topics), u64::from(scenario.producers));
     let first = u64::from(stamp.producer) % topics;
     first + stamp.sequence % (topics - first).div_ceil(producers) * producers
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn a_record_tells_the_topic_that_its_producer_sent_it_to() {
         for (count, producers) in (1..8).flat_map(|count| (1..12).map(move |it| (count, it))) {
-            let scenario = Workload { topics: count, producers, ..Workload::default() };
+            let scenario = Scenario { topics: count, producers, ..Scenario::default() };
             let topics = topics(count as usize, 1);
             let mut written = vec![false; topics.len()];
             for producer in 0..producers {

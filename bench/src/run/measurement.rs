@@ -39,7 +39,7 @@ use crate::{
     delivery::Ledger,
     product,
     recording::Acknowledgements,
-    scenario::{Timetable, Workload},
+    scenario::{Scenario, Timetable},
     security,
     target::Target,
     topic::{self, Topic},
@@ -129,7 +129,7 @@ pub struct Measurement {
 
 impl Measurement {
     /// When the load of `scenario` ended, since its start.
-    pub fn end(&self, scenario: &Workload) -> Duration {
+    pub fn end(&self, scenario: &Scenario) -> Duration {
         let limited_at = self.handed.limited_at.map(|at| at.max(scenario.warmup()));
         self.cut_at.into_iter().chain(limited_at).fold(scenario.end(), Duration::min)
     }
@@ -143,7 +143,7 @@ impl Measurement {
     }
 
     /// What the workers' `checkpoints` say of a load whose leader was lost, if anything.
-    pub fn lost(checkpoints: Vec<Checkpoint>, loss: String, scenario: &Workload) -> Option<Self> {
+    pub fn lost(checkpoints: Vec<Checkpoint>, loss: String, scenario: &Scenario) -> Option<Self> {
         let mut seen = Self::default();
         for results in checkpoints.into_iter().map(Checkpoint::into_results) {
             seen.handed.add(results.handed);
@@ -153,7 +153,7 @@ impl Measurement {
     }
 
     /// Ends the load at its last known acknowledgement, which may be long before the loss was seen.
-    fn after_loss(mut self, loss: String, scenario: &Workload) -> Self {
+    fn after_loss(mut self, loss: String, scenario: &Scenario) -> Self {
         let end = self.acks.last.max(scenario.warmup());
         self.samples.truncate(self.samples.partition_point(|it| it.at < end) + 1);
         Self { loss: Some(loss), cut_at: Some(end), is_unchecked: true, backlog: None, ..self }
@@ -190,7 +190,7 @@ pub type Told<'t> = &'t mut dyn FnMut(Duration, u64) -> bool;
 /// When the target cannot be reached or refuses the topic, or a worker fails. What else goes wrong
 /// is in what returns.
 pub fn measure(
-    (scenario, samples): (&Workload, &[Vec<u8>]),
+    (scenario, samples): (&Scenario, &[Vec<u8>]),
     (target, may_be_small): (&Target, bool),
     local: LocalParts,
     cleaner: &mut Cleaner,
@@ -208,7 +208,7 @@ pub fn measure(
 
 /// Creates the topics, runs the load and deletes them.
 fn measure_on_topics(
-    (scenario, samples): (&Workload, &[Vec<u8>]),
+    (scenario, samples): (&Scenario, &[Vec<u8>]),
     local: LocalParts,
     target: &Target,
     cleaner: &mut Cleaner,
@@ -278,7 +278,7 @@ fn broker_facts(admin: &mut Admin, pids: &[u32]) -> Result<BTreeMap<String, Stri
 
 /// The topics `names` with those of their events, and the `groups`.
 fn temporaries(
-    load: &Workload,
+    load: &Scenario,
     target: &Target,
     names: &[String],
     groups: Vec<String>,
@@ -288,7 +288,7 @@ fn temporaries(
 }
 
 /// Deletes the temporary topics of `load`, whose names start with `prefix`.
-pub fn delete_topics(load: &Workload, servers: &str, prefix: &str) -> Result<()> {
+pub fn delete_topics(load: &Scenario, servers: &str, prefix: &str) -> Result<()> {
     let names = topic::names(prefix, load.topics);
     let topics = [events::topics(load, &names[0]), names].concat();
     Temporaries::new(load, servers, &topics, Vec::new()).delete()
@@ -322,7 +322,7 @@ pub fn with_leftover(error: ClientError, prefix: &str) -> ClientError {
 
 /// Names the flag to use, because the factor often comes from a file that was written for a larger
 /// cluster. A topic that is kept may exist already, so the broker decides about it.
-fn check_replication(scenario: &Workload, admin: &mut Admin) -> Result<()> {
+fn check_replication(scenario: &Scenario, admin: &mut Admin) -> Result<()> {
     let factor = usize::try_from(scenario.replication_factor).unwrap_or(0);
     if factor <= 1 || !scenario.topic.is_empty() {
         return Ok(());
@@ -337,7 +337,7 @@ fn check_replication(scenario: &Workload, admin: &mut Admin) -> Result<()> {
     )))
 }
 
-fn wanted(scenario: &Workload, name: &str) -> Result<NewTopic> {
+fn wanted(scenario: &Scenario, name: &str) -> Result<NewTopic> {
     Ok(NewTopic {
         partitions: scenario.partitions,
         replication_factor: scenario.replication_factor,

@@ -59,7 +59,7 @@ use application::Application;
 pub use campaign::Campaign;
 use client_set::{ClientSet, Local};
 pub use files::Recorded;
-pub(crate) use files::{Log, file_name, write_files};
+pub(crate) use files::file_name;
 pub use floor::FloorWriter;
 use idle::Disks;
 use job::LocalParts;
@@ -78,7 +78,7 @@ use remote::Remote;
 use request::Request;
 use sustain::Measured;
 pub use tune::plan_tuning;
-pub use worker::{serve, serve_secured, serve_stdio};
+pub use worker::{serve, serve_stdio};
 
 pub use crate::records::Samples;
 use crate::{
@@ -87,12 +87,10 @@ use crate::{
     cleanup::Cleaner,
     hosts::{Host, Hosts, Message},
     report::{FLOOR_NAME, units},
-    result::{Lineup, Manifest, Preheat, RunFigures, VERSION},
-    scenario::{Mode, Workload},
+    result::{Lineup, Manifest, Preheat, RunResult, VERSION},
+    scenario::{Mode, Scenario},
     target::Target,
 };
-
-pub use crate::released::run::{Findings, check_knee};
 
 /// Letters of the bar that shows how far a load is.
 const BAR: u32 = 12;
@@ -263,7 +261,7 @@ impl<'r> Runner<'r> {
     /// driver or a worker fails. After the first point of a sweep, that makes the result invalid
     /// instead. If the progress callback wants no more, the result is marked as cut short, and it
     /// is an error only if nothing was measured.
-    pub fn execute(&mut self, scenario: &Workload) -> Result<Recorded> {
+    pub fn execute(&mut self, scenario: &Scenario) -> Result<Recorded> {
         let points = scenario.points()?;
         let each: Duration = points.iter().map(|(_, it)| it.end() * it.repetitions).sum();
         let is_known = points.iter().all(|(_, it)| it.mode != Mode::Sustainable);
@@ -311,7 +309,7 @@ impl<'r> Runner<'r> {
     /// `first`, counted in a circle, begins.
     fn repeat(
         &mut self,
-        scenario: &Workload,
+        scenario: &Scenario,
         first: usize,
         measured: &mut Vec<Measured>,
     ) -> Result<()> {
@@ -340,7 +338,7 @@ impl<'r> Runner<'r> {
     }
 
     /// Preheats the targets; returns a result with nothing but its manifest.
-    fn begin(&mut self, scenario: &Workload, planned: Option<Duration>) -> Result<Recorded> {
+    fn begin(&mut self, scenario: &Scenario, planned: Option<Duration>) -> Result<Recorded> {
         let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         (self.planned, self.cut_at) = (planned, None);
         self.has_activities = scenario.has_activities();
@@ -365,8 +363,8 @@ impl<'r> Runner<'r> {
             lineup: self.lineup.clone(),
             ..Manifest::default()
         };
-        let (scenario, rest) = (scenario.name.clone(), RunFigures::default());
-        Ok(Recorded::new(RunFigures { version: VERSION, valid: true, scenario, manifest, ..rest }))
+        let (scenario, rest) = (scenario.name.clone(), RunResult::default());
+        Ok(Recorded::new(RunResult { version: VERSION, valid: true, scenario, manifest, ..rest }))
     }
 
     /// The facts of the host that leads the loads.
@@ -378,7 +376,7 @@ impl<'r> Runner<'r> {
     }
 
     /// Whether the target `at` would create a topic with `count` replicas.
-    fn accepts_replicas(&self, load: &Workload, at: usize, count: i16) -> Result<bool> {
+    fn accepts_replicas(&self, load: &Scenario, at: usize, count: i16) -> Result<bool> {
         let servers = &self.targets[at].servers;
         let Some(leader) = &self.leader else {
             return cluster::accepts_replicas(load, servers, count);
@@ -408,18 +406,18 @@ impl<'r> Runner<'r> {
     }
 
     /// `scenario` with the mean size of its samples, which are read if they are needed and missing.
-    fn sized(&mut self, scenario: &Workload) -> Result<Workload> {
+    fn sized(&mut self, scenario: &Scenario) -> Result<Scenario> {
         if self.cut_at.is_some() {
             return Err(interrupted());
         }
         self.samples.values(scenario, &self.targets[0].servers)?;
         let record_size_bytes =
             self.samples.mean_bytes(scenario).unwrap_or(scenario.record_size_bytes);
-        Ok(Workload { record_size_bytes, ..scenario.clone() })
+        Ok(Scenario { record_size_bytes, ..scenario.clone() })
     }
 
     /// One load that counts: from the campaign's files, or else measured and saved.
-    fn measure(&mut self, scenario: &Workload, at: usize) -> Result<Measurement> {
+    fn measure(&mut self, scenario: &Scenario, at: usize) -> Result<Measurement> {
         self.is_complete = false;
         let scenario = &self.sized(scenario)?;
         let (name, samples) = (&self.targets[at].name, self.samples.values(scenario, "")?);
@@ -448,7 +446,7 @@ impl<'r> Runner<'r> {
     /// Waits for the disks of this host, and of the others on which `target` was started.
     fn await_idle_disks(
         &self,
-        scenario: &Workload,
+        scenario: &Scenario,
         target: &Target,
         go_on: &dyn Fn() -> bool,
     ) -> Result<Option<bool>> {
@@ -460,7 +458,7 @@ impl<'r> Runner<'r> {
         Ok(others.into_iter().flatten().chain(here).min())
     }
 
-    fn put_load(&mut self, scenario: &Workload, at: usize) -> Result<Measurement> {
+    fn put_load(&mut self, scenario: &Scenario, at: usize) -> Result<Measurement> {
         let target = &self.targets[at];
         let mut told = self.begin_turn(&target.name, scenario);
         let go_on = || told(Duration::ZERO, 0);
@@ -485,7 +483,7 @@ impl<'r> Runner<'r> {
         Ok(Measurement { disk_was_idle, ..load })
     }
 
-    fn local_parts(&mut self, scenario: &Workload, target: &str) -> Result<LocalParts> {
+    fn local_parts(&mut self, scenario: &Scenario, target: &str) -> Result<LocalParts> {
         self.live.iter().for_each(|it| it.begin(target));
         let has_successor = self.planned != Some(Duration::ZERO);
         let application = self.samples.templates(scenario)?.map(|templates| {
@@ -494,7 +492,7 @@ impl<'r> Runner<'r> {
         Ok(LocalParts { application, live: self.live.clone() })
     }
 
-    fn measure_floor(&mut self, scenario: &Workload) -> Result<()> {
+    fn measure_floor(&mut self, scenario: &Scenario) -> Result<()> {
         let scenario = &self.sized(scenario)?;
         let mut told = self.begin_turn(FLOOR_NAME, scenario);
         let disk_was_idle = self.disks.wait(scenario, &|| told(Duration::ZERO, 0))?;
@@ -507,7 +505,7 @@ impl<'r> Runner<'r> {
     fn begin_turn(
         &mut self,
         target: &'r str,
-        scenario: &Workload,
+        scenario: &Scenario,
     ) -> impl Fn(Duration, u64) -> bool + use<'r> {
         let (end, on_progress) = (scenario.end(), self.on_progress);
         self.planned = self.planned.map(|planned| planned.saturating_sub(end));
@@ -516,7 +514,7 @@ impl<'r> Runner<'r> {
     }
 
     /// The load in one line, with the partitions, the consumers and the size that really ran.
-    fn label(&self, found: &Recorded, scenario: &Workload) -> String {
+    fn label(&self, found: &Recorded, scenario: &Scenario) -> String {
         let mut ran = scenario.clone().settled();
         let counts = found.result.targets.iter().map(|it| it.topic.get("partitions")?.parse().ok());
         if let Some(Some(count)) =
@@ -531,7 +529,7 @@ impl<'r> Runner<'r> {
         ran.to_string()
     }
 
-    fn end(&self, mut found: Recorded, scenario: &Workload) -> Recorded {
+    fn end(&self, mut found: Recorded, scenario: &Scenario) -> Recorded {
         found.result.manifest.load = self.label(&found, scenario);
         found.result.preheats.clone_from(&self.preheats);
         found.result.notices.extend(preheat::notice(&self.preheats));
@@ -551,10 +549,6 @@ fn order(targets: usize, repetitions: u32) -> Vec<usize> {
     let round = |first: usize| (0..targets).map(move |index| (first + index) % targets);
     (0..repetitions as usize).flat_map(round).collect()
 }
-
-/// The former name of [`ProgressCallback`].
-#[deprecated(note = "renamed to `ProgressCallback`")]
-pub type Audience<'a> = ProgressCallback<'a>;
 
 #[cfg(test)]
 mod tests {

@@ -7,8 +7,8 @@
 use super::measurement::Measurement;
 use crate::{
     latency::microseconds,
-    result::{DRIVER_BOUND, Latency, TargetFigures},
-    scenario::{Mode, Workload},
+    result::{DRIVER_BOUND, Latency, TargetResult},
+    scenario::{Mode, Scenario},
 };
 
 /// Share of a load's time beyond which waiting for a driver is the broker's doing; a busy host
@@ -19,12 +19,12 @@ const BLOCKED_SHARE_MIN: f64 = 0.05;
 const NEARLY_ALL: f64 = 0.8;
 
 /// Whether producers waited for room in their buffers to speak of.
-pub fn was_blocked(load: &Measurement, scenario: &Workload) -> bool {
+pub fn was_blocked(load: &Measurement, scenario: &Scenario) -> bool {
     load.handed.blocked > scenario.end().mul_f64(BLOCKED_SHARE_MIN)
 }
 
 /// The note on `result`, of which `load` is one.
-pub fn note(result: &TargetFigures, load: &Measurement, scenario: &Workload) -> String {
+pub fn note(result: &TargetResult, load: &Measurement, scenario: &Scenario) -> String {
     // The mean is that of the outages, so its largest part says nothing about a bottleneck.
     // The same holds for the writes of a backlog, which are not what is measured.
     // Nor is the broker what an application's load measures.
@@ -75,7 +75,7 @@ fn mean_us(stage: &Option<Latency>) -> f64 {
     stage.as_ref().and_then(|it| it.mean).unwrap_or(0.0)
 }
 
-fn batching(result: &TargetFigures, scenario: &Workload) -> String {
+fn batching(result: &TargetResult, scenario: &Scenario) -> String {
     let records = result.records_per_batch.filter(|_| result.stages.sealed_us.is_some());
     let Some(records) = records else { return "linger.ms (estimated)".to_owned() };
     let open_us = result.stages.sealed_us.as_ref().and_then(|it| it.p90).unwrap_or(f64::MAX);
@@ -84,7 +84,7 @@ fn batching(result: &TargetFigures, scenario: &Workload) -> String {
     format!("{} ({records:.0} records per batch)", if fills { "filling batches" } else { "linger" })
 }
 
-fn broker(result: &TargetFigures, load: &Measurement) -> String {
+fn broker(result: &TargetResult, load: &Measurement) -> String {
     let cores = || result.seconds.iter().filter(|it| !it.warm_up).flat_map(|it| &it.core_loads);
     let busy = cores().sum::<f64>() / cores().count().max(1) as f64;
     let round_trip_us = load.round_trip.map_or(0.0, microseconds);

@@ -16,7 +16,7 @@ use crate::{
     hosts::Hosts,
     preflight::{Preflight, Volume},
     result::{Lineup, Question},
-    scenario::{Driver, Mode, Workload},
+    scenario::{Driver, Mode, Scenario},
 };
 
 /// Builds the drivers of `scenario`, so that a failure is known before any broker starts. An
@@ -25,7 +25,7 @@ use crate::{
 /// # Errors
 /// With what to install, or with the path of the build's log.
 pub fn build_drivers(
-    scenario: &Workload,
+    scenario: &Scenario,
     lineup: &Lineup,
     question: Option<Question>,
 ) -> Result<Option<String>> {
@@ -43,53 +43,42 @@ pub fn build_drivers(
 
 /// Each kind of load that a target gets, and how often.
 #[derive(Debug)]
-pub struct PlannedLoads(Vec<(Workload, u32)>);
+pub struct PlannedLoads(Vec<(Scenario, u32)>);
 
 impl PlannedLoads {
     /// Those of a run or a sweep.
     ///
     /// # Errors
-    /// As [`Workload::points`].
-    pub fn of_run(scenario: &Workload) -> Result<Self> {
+    /// As [`Scenario::points`].
+    pub fn of_run(scenario: &Scenario) -> Result<Self> {
         Ok(Self(scenario.points()?.iter().map(|(_, it)| (it.clone(), it.repetitions)).collect()))
     }
 
     /// Those of the search for a knee.
     ///
     /// # Errors
-    /// As [`Workload::points`].
-    pub fn of_search(scenario: &Workload) -> Result<Self> {
-        Ok(Self(vec![(Workload { mode: Mode::Sustainable, ..scenario.at(&[])? }, 1)]))
+    /// As [`Scenario::points`].
+    pub fn of_search(scenario: &Scenario) -> Result<Self> {
+        Ok(Self(vec![(Scenario { mode: Mode::Sustainable, ..scenario.at(&[])? }, 1)]))
     }
 
     /// Those of an exploration of producer settings.
     ///
     /// # Errors
     /// As [`super::plan_tuning`].
-    pub fn of_tuning(scenario: &Workload, question: Question) -> Result<Self> {
+    pub fn of_tuning(scenario: &Scenario, question: Question) -> Result<Self> {
         tuning_loads(scenario, question).map(Self)
     }
 
     /// Adds up the volume that `campaign` has not saved yet, and checks each cluster of `lineup`
     /// that is not started for the run.
     ///
+    /// The leader of `hosts` makes the check, if they have one. If only this machine passes it,
+    /// this machine becomes the leader.
+    ///
     /// # Errors
     /// If such a cluster cannot be reached, or a permission is missing.
     pub fn check(
-        &self,
-        lineup: &Lineup,
-        samples: &Samples,
-        campaign: &Campaign,
-    ) -> Result<Preflight> {
-        self.cluster_check(lineup, samples, campaign)?.run()
-    }
-
-    /// As [`PlannedLoads::check`], from the leader of `hosts` if they have one. If only this
-    /// machine passes the check, it becomes the leader.
-    ///
-    /// # Errors
-    /// As [`PlannedLoads::check`].
-    pub fn check_from(
         &self,
         hosts: &mut Hosts,
         lineup: &Lineup,
@@ -135,9 +124,9 @@ impl PlannedLoads {
         let preheated = self.0.iter().enumerate().filter(|(at, it)| *at == 0 || it.0.is_shaped());
         let mut preheat = preheated.map(|(_, (load, _))| {
             let duration_s = lineup.longest_preheat_s(load.preheat_limit_s) + driver_s;
-            (Workload { warmup_s: 0, duration_s, faults: Vec::new(), ..load.clone() }, 1)
+            (Scenario { warmup_s: 0, duration_s, faults: Vec::new(), ..load.clone() }, 1)
         });
-        let add = |mut volume: Volume, (mut load, count): (Workload, u32)| {
+        let add = |mut volume: Volume, (mut load, count): (Scenario, u32)| {
             load.record_size_bytes = samples.mean_bytes(&load).unwrap_or(load.record_size_bytes);
             volume.add(&load.settled(), count).map(|()| volume)
         };

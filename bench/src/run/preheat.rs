@@ -9,7 +9,7 @@ use crate::{
     arrivals::Pattern,
     latency::microseconds,
     result::Preheat,
-    scenario::{Driver, Mode, Workload},
+    scenario::{Driver, Mode, Scenario},
     spread::Spread,
 };
 
@@ -26,7 +26,7 @@ const WINDOW_MIN: usize = 3;
 const IMPROVEMENT_MIN: f64 = 0.03;
 
 /// A load with its settings in a sweep.
-type Point = (Vec<String>, Workload);
+type Point = (Vec<String>, Scenario);
 
 impl Runner<'_> {
     /// Preheats the Java driver, and the targets for all points without shaped batches.
@@ -86,17 +86,17 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn put_steps(&mut self, point: &Workload, steps: u64, at: usize) -> Result<Measurement> {
-        let load = self.sized(&Workload { duration_s: steps * STEP_S, ..calm(point) })?;
+    fn put_steps(&mut self, point: &Scenario, steps: u64, at: usize) -> Result<Measurement> {
+        let load = self.sized(&Scenario { duration_s: steps * STEP_S, ..calm(point) })?;
         self.planned = self.planned.map(|planned| planned + load.end());
         self.put_load(&load, at)
     }
 }
 
 /// The load of `point` without anything that disturbs or judges it.
-fn calm(point: &Workload) -> Workload {
+fn calm(point: &Scenario) -> Scenario {
     let is_only_checked = point.is_shaped() && point.consumers == 0;
-    Workload {
+    Scenario {
         mode: match point.mode {
             Mode::Sustainable => Mode::Paced,
             // The rate of a backlog may be far above what the broker accepts.
@@ -113,7 +113,7 @@ fn calm(point: &Workload) -> Workload {
 }
 
 /// The steps of one load can be compared only if its rate is steady.
-fn steps_at_once(point: &Workload) -> u64 {
+fn steps_at_once(point: &Scenario) -> u64 {
     let is_steady = calm(point).mode == Mode::Paced
         && point.rate_steps.is_empty()
         && !point.has_samples()
@@ -187,10 +187,10 @@ mod tests {
 
     #[test]
     fn a_preheat_has_no_faults_and_writes_little_to_one_topic() {
-        let failover = Workload::find("failover").expect("it is built in");
+        let failover = Scenario::find("failover").expect("it is built in");
         assert!(calm(&failover).faults.is_empty());
-        let steps = |rate| steps_at_once(&Workload { rate, ..failover.clone() });
+        let steps = |rate| steps_at_once(&Scenario { rate, ..failover.clone() });
         assert_eq!([1e3, 5e4, 1e6].map(steps), [8, 3, 1]);
-        assert_eq!(steps_at_once(&Workload { mode: Mode::Saturate, ..failover }), 1);
+        assert_eq!(steps_at_once(&Scenario { mode: Mode::Saturate, ..failover }), 1);
     }
 }

@@ -12,7 +12,7 @@ use millrace_net::client::{
 use serde::{Deserialize, Serialize};
 
 use super::job::Job;
-use crate::{result::StoredBatches, scenario::Workload, topic::Topic};
+use crate::{result::StoredBatches, scenario::Scenario, topic::Topic};
 
 /// How many partitions with records are read, how many are tried, and the bytes of values of each.
 const PARTITIONS: usize = 6;
@@ -93,7 +93,7 @@ impl BatchSample {
 }
 
 /// A notice for each thing that `scenario` asks for and that did not run on `topic`.
-pub fn differences(scenario: &Workload, topic: &Topic) -> Vec<String> {
+pub fn differences(scenario: &Scenario, topic: &Topic) -> Vec<String> {
     if scenario.needs_existing_topics() {
         return Vec::new();
     }

@@ -25,7 +25,7 @@ use crate::{
     hosts::{Host, greeting},
     latency::microseconds,
     result::WorkerClock,
-    scenario::Workload,
+    scenario::Scenario,
 };
 
 /// Readings of a worker's clock, before a load and after it, and the time for them on a slow link.
@@ -105,7 +105,7 @@ impl Remote {
 }
 
 /// Builds the driver of `load` here, so that the worker needs no compiler and no downloads.
-pub(super) fn copy_driver(load: &Workload, host: &Host) -> Result<()> {
+pub(super) fn copy_driver(load: &Scenario, host: &Host) -> Result<()> {
     let failed = |it| driver::unavailable(load.driver, &it);
     let files = cache::files_for_workers(|| driver::build(load)).map_err(failed)?;
     files.iter().try_for_each(|(from, to)| host.copy(from, to, &|| true))

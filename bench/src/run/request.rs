@@ -17,7 +17,7 @@ use super::{
 use crate::{
     accounting::process::Usage,
     hosts::{Host, Message},
-    scenario::Workload,
+    scenario::Scenario,
 };
 
 #[derive(Serialize, Deserialize)]
@@ -35,7 +35,7 @@ pub(super) enum Request {
     Status,
     Checkpoint,
     Finish,
-    AwaitIdleDisks(Disks, Box<Workload>),
+    AwaitIdleDisks(Disks, Box<Scenario>),
     /// The response has the host's facts, and the brokers that run elsewhere.
     Observe(Vec<BrokerPlace>),
     StartTimers {
@@ -61,12 +61,12 @@ impl Request {
 }
 
 /// The security protocol of a load that has TLS or SASL.
-fn protocol_of(load: &Workload) -> Option<String> {
+fn protocol_of(load: &Scenario) -> Option<String> {
     let both = [load.producer_security(), load.consumer_security()];
     both.iter().find(|it| it.is_secured())?.get(PROTOCOL).map(str::to_owned)
 }
 
-pub(super) fn without_credentials(load: &Workload) -> Workload {
+pub(super) fn without_credentials(load: &Scenario) -> Scenario {
     let mut settings = SecuritySettings::default();
     if let Some(protocol) = protocol_of(load) {
         settings.set_if_known(PROTOCOL, &protocol);
@@ -75,7 +75,7 @@ pub(super) fn without_credentials(load: &Workload) -> Workload {
 }
 
 /// `load` with a worker's `own` credentials, if it has TLS or SASL.
-pub(super) fn with_credentials(load: &Workload, own: &SecuritySettings) -> Result<Workload> {
+pub(super) fn with_credentials(load: &Scenario, own: &SecuritySettings) -> Result<Scenario> {
     let Some(protocol) = protocol_of(load) else { return Ok(load.clone()) };
     if !own.get(PROTOCOL).is_some_and(|it| it.eq_ignore_ascii_case(&protocol)) {
         return Err(ClientError::invalid(format!(

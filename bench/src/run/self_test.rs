@@ -29,8 +29,8 @@ use crate::{
     random::Random,
     recording::truth::{self, Truth},
     report::units,
-    result::{Latency, TargetFigures},
-    scenario::{Driver, Mode, Pacer, Workload},
+    result::{Latency, TargetResult},
+    scenario::{Driver, Mode, Pacer, Scenario},
     spread::Spread,
     target::Target,
 };
@@ -87,7 +87,7 @@ pub fn wall_time() -> Result<Vec<Check>> {
     });
     let producer_property = vec!["buffer.memory=40000".to_owned()];
     let scenario =
-        Workload { rate: 2_000.0, warmup_s: 0, duration_s: 5, producer_property, ..small() };
+        Scenario { rate: 2_000.0, warmup_s: 0, duration_s: 5, producer_property, ..small() };
     let options = SinkOptions { partitions: 1, keeps_records: false, before_answer };
     let seen = against(options, &scenario, None)?;
     let start = seen.clock.expect("it has run").start();
@@ -112,7 +112,7 @@ fn compared(title: &str, truth: &Truth, reported: &Latency, one_in: usize) -> Ve
 /// # Errors
 /// When there is no port on loopback.
 pub fn overhead() -> Result<Vec<Check>> {
-    let scenario = Workload { rate: 20_000.0, pacer: Pacer::Spin, duration_s: 3, ..small() };
+    let scenario = Scenario { rate: 20_000.0, pacer: Pacer::Spin, duration_s: 3, ..small() };
     let options = SinkOptions { partitions: 1, keeps_records: true, ..SinkOptions::default() };
     let seen = with_an_idle_core(|cpu| against(options, &scenario, cpu))?;
     let mut own = Distribution::new();
@@ -126,8 +126,8 @@ pub fn overhead() -> Result<Vec<Check>> {
     Ok(vec![Check { text, holds: Some(own.count() > 0 && p50 < OVERHEAD_MAX_US) }])
 }
 
-fn small() -> Workload {
-    Workload { record_size_bytes: 100, linger_ms: 0, warmup_s: 1, ..Workload::default() }
+fn small() -> Scenario {
+    Scenario { record_size_bytes: 100, linger_ms: 0, warmup_s: 1, ..Scenario::default() }
 }
 
 /// Gives `work` a CPU that the threads which it starts keep off, unless there is only one.
@@ -140,7 +140,7 @@ fn with_an_idle_core<T>(work: impl FnOnce(Option<usize>) -> Result<T>) -> Result
     keep_on(&cpus).map_err(failed).and(done)
 }
 
-fn against(options: SinkOptions, scenario: &Workload, cpu: Option<usize>) -> Result<Measurement> {
+fn against(options: SinkOptions, scenario: &Scenario, cpu: Option<usize>) -> Result<Measurement> {
     let starts = if options.keeps_records { vec![(0, 0)] } else { Vec::new() };
     let failed = |error: io::Error| ClientError::from_io("the sink", &error);
     let address = sink::start(0, options).map_err(failed)?.to_string();
@@ -159,7 +159,7 @@ pub fn cost(sink: &Target, drivers: &[Driver], repetitions: u32) -> Result<Vec<C
     for record_size_bytes in [100, 1_024] {
         let mut results = vec![Vec::new(); drivers.len()];
         for at in super::order(drivers.len(), repetitions) {
-            let scenario = Workload {
+            let scenario = Scenario {
                 mode: Mode::Saturate,
                 driver: drivers[at],
                 record_size_bytes,
@@ -181,10 +181,10 @@ pub fn cost(sink: &Target, drivers: &[Driver], repetitions: u32) -> Result<Vec<C
     Ok(checks)
 }
 
-fn costs(bytes: usize, drivers: &[Driver], results: &[Vec<TargetFigures>]) -> Vec<Check> {
+fn costs(bytes: usize, drivers: &[Driver], results: &[Vec<TargetResult>]) -> Vec<Check> {
     let rate =
-        |loads: &[TargetFigures]| Spread::of(loads.iter().map(|it| it.throughput_records_per_s));
-    let cpu_us = |loads: &[TargetFigures]| {
+        |loads: &[TargetResult]| Spread::of(loads.iter().map(|it| it.throughput_records_per_s));
+    let cpu_us = |loads: &[TargetResult]| {
         Spread::of(loads.iter().filter_map(|it| it.client_cpu_us_per_record)).median
     };
     let alone = results.iter().filter_map(|loads| {

@@ -20,10 +20,10 @@ use crate::{
     limit::{Latencies, Limit},
     recording::{Requests, Times},
     result::{
-        BacklogReading, Delivery, HeatMap, HostFigures, Latency, LimitCheck, PartitionFigures,
-        RepetitionFigures, SecondFigures, Stages, TargetFigures,
+        Delivery, HeatMap, HostFigures, Latency, LimitCheck, PartitionFigures, Repetition, Second,
+        Stages, TargetResult,
     },
-    scenario::{Driver, Mode, Workload},
+    scenario::{Driver, Mode, Scenario},
 };
 
 /// Bytes of a record's key, where it has one.
@@ -36,7 +36,7 @@ const JITTER: Duration = Duration::from_millis(250);
 const SPENT_MIN: Duration = Duration::from_millis(500);
 
 /// The figures of the target `name`, from its loads in the order in which they ran.
-pub fn target(name: &str, scenario: &Workload, loads: &[Measurement]) -> TargetFigures {
+pub fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> TargetResult {
     let fates: Vec<DeliveryCheck> = loads.iter().map(verdict::fate).collect();
     let invalid_reason = reason(scenario, loads, &fates);
     let times = loads.iter().fold(Times::default(), |mut all, load| {
@@ -55,7 +55,7 @@ pub fn target(name: &str, scenario: &Workload, loads: &[Measurement]) -> TargetF
         (stages.sealed_us, stages.sent_us) = (None, None);
     }
     let resident = loads.iter().flat_map(|load| &load.samples).filter_map(|sample| sample.broker);
-    let mut result = TargetFigures {
+    let mut result = TargetResult {
         name: name.to_owned(),
         valid: invalid_reason.is_none(),
         invalid_reason,
@@ -88,19 +88,18 @@ pub fn target(name: &str, scenario: &Workload, loads: &[Measurement]) -> TargetF
     application::add_figures(&mut result, scenario, loads);
     let note = loads.first().map(|load| note(&result, load, scenario)).unwrap_or_default();
     let limits = limits(scenario, &result, &times.ack, loads);
-    TargetFigures { note, limits, estimates: estimates(&result, scenario.seed), ..result }
+    TargetResult { note, limits, estimates: estimates(&result, scenario.seed), ..result }
 }
 
 /// What was seen of the broker, the partitions and the host beside the records' latencies.
-fn observed(loads: &[Measurement], scenario: &Workload) -> TargetFigures {
+fn observed(loads: &[Measurement], scenario: &Scenario) -> TargetResult {
     let busy = Spent::host_cpu;
     let host = Stalls::figures(loads.iter().map(|load| &load.stalls));
-    TargetFigures {
+    TargetResult {
         batches_per_request: requests(loads).batches_per_request(),
         throttling: requests(loads).throttling(),
         unread_records: loads.iter().map(|load| verdict::fate(load).unread).sum(),
         capacity: capacity::figures(loads, scenario),
-        backlog: backlog(loads, scenario),
         events: (1..).zip(loads).flat_map(|(at, it)| events::results(it, scenario, at)).collect(),
         topic: loads.first().map(|load| load.topic.facts.clone()).unwrap_or_default(),
         stored_batches: BatchSample::figures(loads.iter().map(|load| &load.batches)),
@@ -111,13 +110,13 @@ fn observed(loads: &[Measurement], scenario: &Workload) -> TargetFigures {
             .iter()
             .filter_map(|load| load.committed)
             .reduce(u64::saturating_add),
-        ..TargetFigures::default()
+        ..TargetResult::default()
     }
 }
 
 fn limits(
-    scenario: &Workload,
-    result: &TargetFigures,
+    scenario: &Scenario,
+    result: &TargetResult,
     ack: &Distribution,
     loads: &[Measurement],
 ) -> Vec<LimitCheck> {
@@ -151,14 +150,14 @@ fn partitions(loads: &[Measurement]) -> Vec<PartitionFigures> {
 }
 
 /// The mean length of the values that were sent.
-pub(super) fn value_bytes(loads: &[Measurement], scenario: &Workload) -> f64 {
+pub(super) fn value_bytes(loads: &[Measurement], scenario: &Scenario) -> f64 {
     match loads.iter().map(|load| load.handed.value_bytes).sum::<u64>() {
         0 => scenario.record_size_bytes as f64,
         bytes => bytes as f64 / loads.iter().map(|load| load.handed.counted).sum::<u64>() as f64,
     }
 }
 
-fn client(scenario: &Workload, load: &Measurement) -> BTreeMap<String, String> {
+fn client(scenario: &Scenario, load: &Measurement) -> BTreeMap<String, String> {
     let mut facts = producer_settings(scenario).unwrap_or_default();
     facts.extend(load.handed.settings.clone());
     facts.insert("driver".to_owned(), load.client.clone());
@@ -166,9 +165,10 @@ fn client(scenario: &Workload, load: &Measurement) -> BTreeMap<String, String> {
 }
 
 /// The figures of one load alone.
-fn repetition(scenario: &Workload, load: &Measurement) -> RepetitionFigures {
+fn repetition(scenario: &Scenario, load: &Measurement) -> Repetition {
     let (ack, alone) = (&load.acks.times.ack, std::slice::from_ref(load));
-    RepetitionFigures {
+    let backlog = load.backlog.map(|it| it.figures(&load.read, value_bytes(alone, scenario)));
+    Repetition {
         throughput_records_per_s: throughput(alone, scenario),
         ack_p50_us: ack.beyond_us(2),
         ack_p99_us: ack.beyond_us(100),
@@ -180,19 +180,19 @@ fn repetition(scenario: &Workload, load: &Measurement) -> RepetitionFigures {
         commits_per_s: commits_per_s(alone, scenario),
         commit_p99_us: commits(alone).and_then(|latency| latency.beyond_us(100)),
         client_cpu_us_per_record: cpu_us(alone, scenario, |spent| spent.client_cpu),
-        ..RepetitionFigures::default()
+        ..backlog.unwrap_or_default()
     }
 }
 
 /// Why the figures do not count; of several loads the first that does not.
-fn reason(scenario: &Workload, loads: &[Measurement], fates: &[DeliveryCheck]) -> Option<String> {
+fn reason(scenario: &Scenario, loads: &[Measurement], fates: &[DeliveryCheck]) -> Option<String> {
     let reasons =
         loads.iter().zip(fates).map(|(load, fate)| verdict::invalid(load, fate, scenario));
     let (number, reason) = (1..).zip(reasons).find_map(|(number, it)| Some((number, it?)))?;
     Some(if loads.len() > 1 { format!("repetition {number}: {reason}") } else { reason })
 }
 
-fn durability(scenario: &Workload, load: &Measurement) -> String {
+fn durability(scenario: &Scenario, load: &Measurement) -> String {
     match scenario.acks.as_str() {
         "0" => "acks=0: nobody acknowledges, a record counts once it is sent".to_owned(),
         acks => format!("acks={acks}, {}", load.topic.durability()),
@@ -201,7 +201,7 @@ fn durability(scenario: &Workload, load: &Measurement) -> String {
 
 /// Records acknowledged behind the warm-up. At saturation a full buffer of them was due in it, and
 /// to leave those out would make a broker look the slower the slower it is.
-fn worked(loads: &[Measurement], scenario: &Workload) -> u64 {
+fn worked(loads: &[Measurement], scenario: &Scenario) -> u64 {
     let seconds = loads.iter().flat_map(|load| (0..).zip(&load.acks.seconds));
     match scenario.mode {
         Mode::Paced | Mode::Sustainable => {
@@ -214,11 +214,11 @@ fn worked(loads: &[Measurement], scenario: &Workload) -> u64 {
 }
 
 /// Records per second of the measured time.
-fn throughput(loads: &[Measurement], scenario: &Workload) -> f64 {
+fn throughput(loads: &[Measurement], scenario: &Scenario) -> f64 {
     per_second(worked(loads, scenario), loads, scenario)
 }
 
-fn commits_per_s(loads: &[Measurement], scenario: &Workload) -> Option<f64> {
+fn commits_per_s(loads: &[Measurement], scenario: &Scenario) -> Option<f64> {
     commits(loads).map(|commits| per_second(commits.count(), loads, scenario))
 }
 
@@ -234,7 +234,7 @@ fn commits(loads: &[Measurement]) -> Option<Distribution> {
 /// The time from the warm-up to the `end` of a load. If a backlog was left then, it lasts until the
 /// `last` acknowledgement. The ordinary `latency` of the last records is no backlog.
 pub fn measured_time(
-    scenario: &Workload,
+    scenario: &Scenario,
     end: Duration,
     last: Duration,
     latency: &Distribution,
@@ -244,7 +244,7 @@ pub fn measured_time(
     (if kept_up { end } else { end.max(last) }).saturating_sub(scenario.warmup())
 }
 
-fn per_second(count: u64, loads: &[Measurement], scenario: &Workload) -> f64 {
+fn per_second(count: u64, loads: &[Measurement], scenario: &Scenario) -> f64 {
     let measured = loads.iter().map(|load| {
         measured_time(scenario, load.end(scenario), load.acks.last, &load.acks.times.ack)
     });
@@ -288,7 +288,7 @@ fn sum(left: Delivery, right: Delivery) -> Delivery {
 /// CPU time behind the warm-up for each record; none where one load does not tell.
 fn cpu_us(
     loads: &[Measurement],
-    scenario: &Workload,
+    scenario: &Scenario,
     of: impl Fn(&Spent) -> Option<Duration>,
 ) -> Option<f64> {
     let warmup = usize::try_from(scenario.warmup_s).ok()?;
@@ -302,10 +302,10 @@ fn cpu_us(
 }
 
 /// Each second of each load, one load after the other; each begins anew with 0.
-fn over_time(loads: &[Measurement], scenario: &Workload) -> Vec<SecondFigures> {
+fn over_time(loads: &[Measurement], scenario: &Scenario) -> Vec<Second> {
     let mut all = Vec::new();
     for load in loads {
-        all.extend((0..).zip(0..length_s(load)).map(|(at_s, second)| SecondFigures {
+        all.extend((0..).zip(0..length_s(load)).map(|(at_s, second)| Second {
             at_s,
             warm_up: u64::from(at_s) < scenario.warmup_s,
             ..of_second(load, second)
@@ -314,26 +314,19 @@ fn over_time(loads: &[Measurement], scenario: &Workload) -> Vec<SecondFigures> {
     all
 }
 
-/// The read of each load's backlog.
-fn backlog(loads: &[Measurement], scenario: &Workload) -> Vec<BacklogReading> {
-    let reading =
-        |it: &Measurement| Some(it.backlog?.figures(&it.read, value_bytes(loads, scenario)));
-    loads.iter().filter_map(reading).collect()
-}
-
 /// Seconds from the start to the last acknowledgement.
 fn length_s(load: &Measurement) -> usize {
     load.handed.due.len().max(load.acks.seconds.len())
 }
 
-fn of_second(load: &Measurement, second: usize) -> SecondFigures {
+fn of_second(load: &Measurement, second: usize) -> Second {
     let acks = load.acks.seconds.get(second);
     let spent = load.samples.get(second).zip(load.samples.get(second + 1));
     let spent = spent.map(|(from, to)| to.since(from)).filter(|spent| spent.time >= SPENT_MIN);
     let spent = spent.unwrap_or_default();
     let cores = |cpu: Option<Duration>| Some(cpu?.as_secs_f64() / spent.time.as_secs_f64());
     let usage = load.samples.get(second).and_then(|sample| sample.broker);
-    SecondFigures {
+    Second {
         due_records: load.handed.due.get(second).copied().unwrap_or(0),
         acknowledged_records: acks.map_or(0, |acks| acks.acknowledged),
         ack_p50_us: acks.and_then(|acks| acks.latencies.beyond_us(2)),
@@ -354,7 +347,7 @@ fn of_second(load: &Measurement, second: usize) -> SecondFigures {
         network_received_bytes: spent.network_received_bytes,
         core_loads: spent.core_loads,
         metrics: load.metrics.get(second).cloned().unwrap_or_default(),
-        ..SecondFigures::default()
+        ..Second::default()
     }
 }
 

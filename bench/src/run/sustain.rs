@@ -10,8 +10,8 @@ use millrace_net::client::error::{ClientError, Kind, Result};
 use super::{application, knee::search, measurement::Measurement, summary, verdict};
 use crate::{
     report::units,
-    result::{RateFigures, TargetFigures},
-    scenario::{Mode, Workload},
+    result::{RateFigures, TargetResult},
+    scenario::{Mode, Scenario},
 };
 
 /// The longest warm-up and measurement of a load of the search, in seconds.
@@ -33,21 +33,21 @@ const ATTEMPTS: usize = 3;
 const STEP_DOWN: f64 = 0.8;
 
 /// Runs one load.
-pub type Measure<'m> = &'m mut dyn FnMut(&Workload) -> Result<Measurement>;
+pub type Measure<'m> = &'m mut dyn FnMut(&Scenario) -> Result<Measurement>;
 
 /// The loads that count for one target, with the scenario as it was run.
 pub struct Measured {
     /// The figures.
-    pub result: TargetFigures,
+    pub result: TargetResult,
     /// The load, at a fixed rate if the rate was searched.
-    pub scenario: Workload,
+    pub scenario: Scenario,
     /// One for each repetition.
     pub loads: Vec<Measurement>,
 }
 
 impl Measured {
     /// Summarizes the `loads` of the target `name`.
-    pub fn new(name: &str, scenario: Workload, loads: Vec<Measurement>) -> Self {
+    pub fn new(name: &str, scenario: Scenario, loads: Vec<Measurement>) -> Self {
         Self { result: summary::target(name, &scenario, &loads), scenario, loads }
     }
 
@@ -77,7 +77,7 @@ impl Measured {
 
 /// Searches from the rate of `scenario` on, and measures the target `name` at the rate found. The
 /// result has an application's figures at each rate that was tried.
-pub fn sustained(name: &str, scenario: &Workload, measure: Measure<'_>) -> Result<Measured> {
+pub fn sustained(name: &str, scenario: &Scenario, measure: Measure<'_>) -> Result<Measured> {
     let mut tried: Vec<(f64, RateFigures)> = Vec::new();
     let mut found = search_and_measure(scenario, &mut |scenario| {
         let loads = (0..scenario.repetitions).map(|_| measure(&scenario));
@@ -96,16 +96,16 @@ pub fn sustained(name: &str, scenario: &Workload, measure: Measure<'_>) -> Resul
 }
 
 fn search_and_measure(
-    scenario: &Workload,
-    run: &mut dyn FnMut(Workload) -> Result<Measured>,
+    scenario: &Scenario,
+    run: &mut dyn FnMut(Scenario) -> Result<Measured>,
 ) -> Result<Measured> {
     let (probe_s, least_rate) = match scenario.has_application() {
         true if scenario.reply_topic.is_empty() => (scenario.duration_s, LEAST_APPLICATION_RATE),
         true => (REPLY_PROBE_DURATION_S, LEAST_APPLICATION_RATE),
         false => (PROBE_DURATION_S, LEAST_RATE),
     };
-    let paced = Workload { mode: Mode::Paced, ..scenario.clone() };
-    let short = Workload {
+    let paced = Scenario { mode: Mode::Paced, ..scenario.clone() };
+    let short = Scenario {
         warmup_s: scenario.warmup_s.min(PROBE_WARMUP_S),
         duration_s: scenario.duration_s.min(probe_s),
         repetitions: 1,
@@ -113,7 +113,7 @@ fn search_and_measure(
     };
     let mut last: Option<Measured> = None;
     let found = search(scenario.rate, least_rate.min(scenario.rate), |rate| {
-        let probe = last.insert(run(Workload { rate, ..short.clone() })?);
+        let probe = last.insert(run(Scenario { rate, ..short.clone() })?);
         if probe.has_failed() {
             return Err(ClientError::new(Kind::Closed, "the search ended at a lost record"));
         }
@@ -125,17 +125,17 @@ fn search_and_measure(
         (found, _) => found?.unwrap_or(scenario.rate),
     };
     for _ in 1..ATTEMPTS {
-        let full = run(Workload { rate, ..paced.clone() })?;
+        let full = run(Scenario { rate, ..paced.clone() })?;
         if full.is_sustained() || full.has_failed() {
             return Ok(full.judged());
         }
         rate = (rate * STEP_DOWN).ceil();
     }
-    Ok(run(Workload { rate, ..paced })?.judged())
+    Ok(run(Scenario { rate, ..paced })?.judged())
 }
 
 /// Whether records queued up, in front of the broker, a consumer or the application.
-fn has_backlog(load: &Measurement, scenario: &Workload) -> bool {
+fn has_backlog(load: &Measurement, scenario: &Scenario) -> bool {
     let round_trips = load.round_trip.unwrap_or_default() * 2;
     let limit = Duration::from_millis(scenario.linger_ms) + round_trips + BACKLOG_DELAY;
     let mut latencies = load.read.iter().map(|read| &read.latency).chain([&load.acks.times.ack]);
@@ -172,8 +172,8 @@ mod tests {
         Measurement { read: vec![read], ..load }
     }
 
-    fn search_with(fault: impl Fn(&Workload) -> Fault) -> Measured {
-        let scenario = Workload { mode: Mode::Sustainable, repetitions: 2, ..Workload::default() };
+    fn search_with(fault: impl Fn(&Scenario) -> Fault) -> Measured {
+        let scenario = Scenario { mode: Mode::Sustainable, repetitions: 2, ..Scenario::default() };
         sustained("t", &scenario, &mut |it| Ok(load(fault(it)))).expect("no load fails")
     }
 
@@ -181,7 +181,7 @@ mod tests {
     fn the_full_measurement_runs_just_below_the_rate_that_builds_a_backlog() {
         for slow in [Fault::SlowBroker, Fault::SlowConsumer] {
             let found = search_with(|it| if it.rate > 7_000.0 { slow } else { Fault::Nothing });
-            let Workload { mode, rate, duration_s, .. } = found.scenario;
+            let Scenario { mode, rate, duration_s, .. } = found.scenario;
             assert_eq!((mode, duration_s, found.loads.len()), (Mode::Paced, 30, 2));
             assert!(found.result.valid && (6_660.0..=7_000.0).contains(&rate), "{rate}");
         }

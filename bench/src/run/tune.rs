@@ -15,8 +15,8 @@ use crate::{
     },
     arrivals::Pattern,
     latency::{BEYOND_MIN, microseconds},
-    result::{Phase, Question, TargetFigures},
-    scenario::{BatchAs, Driver, Mode, Workload},
+    result::{Phase, Question, TargetResult},
+    scenario::{BatchAs, Driver, Mode, Scenario},
     settings::first_broken,
 };
 
@@ -44,7 +44,7 @@ const LIBRDKAFKA_DEFAULTS: [&str; 3] = [
 
 /// The loads of an exploration.
 struct Plan {
-    scenario: Workload,
+    scenario: Scenario,
     search: Search,
     /// The measured seconds of a short load, which has enough records for the percentile.
     short_s: u64,
@@ -53,7 +53,7 @@ struct Plan {
 }
 
 impl Plan {
-    fn new(scenario: &Workload, mut question: Question) -> Result<Self> {
+    fn new(scenario: &Scenario, mut question: Question) -> Result<Self> {
         let rate = scenario.points()?[0].1.rate;
         let Question { max_latency_ms, percentile, .. } = question;
         first_broken(&[
@@ -107,15 +107,15 @@ impl Plan {
     }
 
     /// One second of the present settings, to find errors. With `acks=0` a producer would see none.
-    fn check(&self, driver: Driver) -> Result<Workload> {
+    fn check(&self, driver: Driver) -> Result<Scenario> {
         let acks = self.search.axes[0].1[0].as_str().max("1");
         let load = self.scenario.trial(&self.search.present_with(acks))?;
-        let load = Workload { driver, warmup_s: 0, duration_s: 1, repetitions: 1, ..load };
+        let load = Scenario { driver, warmup_s: 0, duration_s: 1, repetitions: 1, ..load };
         load.validate().map(|()| load)
     }
 
     /// The load that measures `settings` in `phase`.
-    fn load(&self, phase: Phase, settings: &[String]) -> Result<Workload> {
+    fn load(&self, phase: Phase, settings: &[String]) -> Result<Scenario> {
         let mut load = self.timed(phase, self.scenario.trial(settings)?);
         if phase == Phase::Continuous && self.no_client.is_none() {
             load.driver = load.client().driver();
@@ -127,20 +127,20 @@ impl Plan {
     }
 
     /// `scenario` with the length and the repetitions of `phase`.
-    fn timed(&self, phase: Phase, scenario: Workload) -> Workload {
+    fn timed(&self, phase: Phase, scenario: Scenario) -> Scenario {
         let (duration_s, long_s) = (self.short_s, self.search.question.confirm_duration_s);
         match phase {
-            Phase::Screening => Workload { duration_s, repetitions: 1, ..scenario },
-            Phase::Effect => Workload { duration_s, ..scenario },
-            Phase::Confirmation => Workload { duration_s: 2 * duration_s, ..scenario },
-            Phase::Price => Workload { duration_s, warmup_s: scenario.warmup_s.max(1), ..scenario },
-            Phase::Continuous => Workload {
+            Phase::Screening => Scenario { duration_s, repetitions: 1, ..scenario },
+            Phase::Effect => Scenario { duration_s, ..scenario },
+            Phase::Confirmation => Scenario { duration_s: 2 * duration_s, ..scenario },
+            Phase::Price => Scenario { duration_s, warmup_s: scenario.warmup_s.max(1), ..scenario },
+            Phase::Continuous => Scenario {
                 duration_s: long_s,
                 warmup_s: scenario.warmup_s.max(CONTINUOUS_WARMUP_S.min(long_s / 6)),
                 repetitions: 1,
                 ..scenario
             },
-            Phase::Maximum => Workload {
+            Phase::Maximum => Scenario {
                 mode: Mode::Saturate,
                 duration_s: 3 * scenario.duration_s,
                 repetitions: 1,
@@ -156,7 +156,7 @@ impl Plan {
         (loads.iter().map(|it| it.1).sum(), loads.iter().map(|it| it.0.end() * it.1).sum())
     }
 
-    fn loads(&self) -> Vec<(Workload, u32)> {
+    fn loads(&self) -> Vec<(Scenario, u32)> {
         let counted = |(phase, points)| {
             let load = self.timed(phase, self.scenario.clone());
             let count = u32::try_from(points).unwrap_or(0) * load.repetitions;
@@ -167,12 +167,12 @@ impl Plan {
 }
 
 /// Each kind of load of an exploration, and about how often it runs on each target.
-pub fn tuning_loads(scenario: &Workload, question: Question) -> Result<Vec<(Workload, u32)>> {
+pub fn tuning_loads(scenario: &Scenario, question: Question) -> Result<Vec<(Scenario, u32)>> {
     Ok(Plan::new(scenario, question)?.loads())
 }
 
 /// The first load that an exploration gives to the real client, if it uses that client.
-pub fn real_client_check(scenario: &Workload, question: Question) -> Option<Workload> {
+pub fn real_client_check(scenario: &Scenario, question: Question) -> Option<Scenario> {
     let load = Plan::new(scenario, question).ok()?.check(scenario.client().driver()).ok();
     load.filter(|_| question.confirm_duration_s > 0 && !question.no_real_client)
 }
@@ -182,7 +182,7 @@ pub fn real_client_check(scenario: &Workload, question: Question) -> Option<Work
 ///
 /// # Errors
 /// With the flag to change.
-pub fn plan_tuning(scenario: &Workload, question: Question) -> Result<(u32, Duration)> {
+pub fn plan_tuning(scenario: &Scenario, question: Question) -> Result<(u32, Duration)> {
     let (loads, length) = Plan::new(scenario, question)?.extent();
     Ok((loads, length + OVERHEAD * loads))
 }
@@ -192,7 +192,7 @@ impl Runner<'_> {
     ///
     /// # Errors
     /// As [`Runner::execute`], and as [`plan_tuning`].
-    pub fn tune(&mut self, scenario: &Workload, question: Question) -> Result<Recorded> {
+    pub fn tune(&mut self, scenario: &Scenario, question: Question) -> Result<Recorded> {
         let plan = Plan::new(scenario, question)?;
         let each = plan.extent().1;
         let mut found = self.begin(scenario, Some(self.targets.iter().map(|_| each).sum()))?;
@@ -200,7 +200,7 @@ impl Runner<'_> {
         let plan = self.checked(plan, &mut found.result.notices)?;
         let names: Vec<&str> = self.targets.iter().map(|it| it.name.as_str()).collect();
         let mut points = Vec::new();
-        let mut measure = |phase, trials: &[Trial], points: &mut Vec<TargetFigures>| {
+        let mut measure = |phase, trials: &[Trial], points: &mut Vec<TargetResult>| {
             self.measure_trials(&plan, (phase, trials), points, &mut found)
         };
         let (mut advice, outcome) =
@@ -250,11 +250,11 @@ impl Runner<'_> {
             },
         };
         let partitions = i32::try_from(partitions).unwrap_or(i32::MAX);
-        Ok(Plan { no_client, ..Plan::new(&Workload { partitions, ..plan.scenario }, question)? })
+        Ok(Plan { no_client, ..Plan::new(&Scenario { partitions, ..plan.scenario }, question)? })
     }
 
     /// Runs a load that only has to work.
-    fn try_load(&mut self, scenario: &Workload, target: usize) -> Result<Measurement> {
+    fn try_load(&mut self, scenario: &Scenario, target: usize) -> Result<Measurement> {
         let load = self.measure(scenario, target)?;
         match failure(&load) {
             _ if load.cut_at.is_some() => Err(interrupted()),
@@ -265,7 +265,7 @@ impl Runner<'_> {
 
     /// The load of `trial`. The price of `acks` gets three replicas if the target has the brokers
     /// and the user has chosen neither a topic nor a replication factor.
-    fn load_of(&self, plan: &Plan, phase: Phase, trial: &Trial) -> Result<Workload> {
+    fn load_of(&self, plan: &Plan, phase: Phase, trial: &Trial) -> Result<Scenario> {
         let mut load = plan.load(phase, &trial.settings)?;
         let is_open = phase == Phase::Price && load.topic.is_empty() && load.replication_factor < 0;
         if is_open && self.accepts_replicas(&load, trial.target, PRICE_REPLICAS)? {
@@ -299,11 +299,11 @@ impl Runner<'_> {
         &mut self,
         plan: &Plan,
         (phase, trials): (Phase, &[Trial]),
-        points: &mut Vec<TargetFigures>,
+        points: &mut Vec<TargetResult>,
         found: &mut Recorded,
     ) -> Result<()> {
         let scenarios = trials.iter().map(|it| self.load_of(plan, phase, it));
-        let scenarios: Vec<Workload> = scenarios.collect::<Result<_>>()?;
+        let scenarios: Vec<Scenario> = scenarios.collect::<Result<_>>()?;
         let repetitions = scenarios.first().map_or(0, |it| it.repetitions);
         let mut loads: Vec<Vec<Measurement>> = trials.iter().map(|_| Vec::new()).collect();
         for repetition in 1..=repetitions {
@@ -342,7 +342,7 @@ impl Runner<'_> {
 }
 
 /// The `usual` label of `scenario`, without the parts that differ from load to load.
-fn label(usual: &str, scenario: &Workload) -> String {
+fn label(usual: &str, scenario: &Scenario) -> String {
     let parts = [
         format!(" for {} s after {} s of warm-up", scenario.duration_s, scenario.warmup_s),
         format!(", max.in.flight.requests.per.connection={}", scenario.max_in_flight),
@@ -364,10 +364,10 @@ fn failure(load: &Measurement) -> Option<String> {
 /// The figures of `loads`, with the latency of each that is held against the limit.
 fn judged(
     name: &str,
-    scenario: &Workload,
+    scenario: &Scenario,
     loads: &[Measurement],
     question: Question,
-) -> TargetFigures {
+) -> TargetResult {
     let mut point = summary::target(name, scenario, loads);
     for (repetition, load) in point.repetitions.iter_mut().zip(loads) {
         if scenario.acks == "0" && load.is_end_to_end_withheld {
@@ -412,7 +412,7 @@ fn judged(
 
 /// The latency of each second of `load`, including the warm-up. With `acks=0` a backlog can also
 /// wait behind the producer's socket, so the time from there to the consumers is added.
-fn trend(scenario: &Workload, load: &Measurement) -> Trend {
+fn trend(scenario: &Scenario, load: &Measurement) -> Trend {
     let mut transits: BTreeMap<u64, Vec<Duration>> = BTreeMap::new();
     for read in load.read.iter().filter(|_| scenario.acks == "0") {
         for (sent, delivered) in load.acks.moments.pairs(&read.moments, &[]) {
@@ -434,7 +434,7 @@ fn trend(scenario: &Workload, load: &Measurement) -> Trend {
 }
 
 /// Settings that miss the schedule are a finding. Only a lost acknowledged record is a fault.
-fn note(point: &TargetFigures, scenario: &Workload, loads: &[Measurement], found: &mut Recorded) {
+fn note(point: &TargetResult, scenario: &Scenario, loads: &[Measurement], found: &mut Recorded) {
     if scenario.acks != "0" && loads.iter().any(verdict::may_have_lost_records) {
         found.invalidate(point);
     }

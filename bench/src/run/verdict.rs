@@ -4,7 +4,7 @@ use crate::{
     arrivals::{LATE_AFTER, LATE_SHARE_MAX},
     delivery::Ledger,
     result::Delivery,
-    scenario::{Mode, Workload},
+    scenario::{Mode, Scenario},
 };
 
 use super::{application, events, faults, measurement::Measurement, note::was_blocked};
@@ -21,7 +21,7 @@ pub struct DeliveryCheck {
 }
 
 /// Whether something went wrong that a search must not hide by trying another load.
-pub fn must_not_be_hidden(load: &Measurement, scenario: &Workload) -> bool {
+pub fn must_not_be_hidden(load: &Measurement, scenario: &Scenario) -> bool {
     may_have_lost_records(load)
         || load.handed.refused.is_some()
         || application::invalid(load, scenario).is_some()
@@ -59,7 +59,7 @@ pub fn fate(load: &Measurement) -> DeliveryCheck {
 }
 
 /// Why the figures of a load do not count, or `None` when they do.
-pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Workload) -> Option<String> {
+pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Scenario) -> Option<String> {
     // The schedule of a backlog only fixes its size.
     let has_schedule = scenario.mode == Mode::Paced
         && !scenario.has_backlog()
@@ -123,7 +123,7 @@ pub fn unread(load: &Measurement, fate: &DeliveryCheck) -> Option<String> {
 }
 
 /// Why the schedule was not held, or `None` when it was.
-fn behind_schedule(load: &Measurement, scenario: &Workload) -> Option<String> {
+fn behind_schedule(load: &Measurement, scenario: &Scenario) -> Option<String> {
     let handed = &load.handed;
     let (excused, excused_late) = faults::excused(load, scenario, events::spans(load, scenario));
     let late = handed.late.saturating_sub(excused_late);

@@ -68,12 +68,8 @@ pub fn serve_stdio(security: SecuritySettings) -> io::Result<()> {
 }
 
 /// Works for each runner that comes to `listener` with `secret`, until the process ends.
-pub fn serve(listener: &TcpListener, secret: &str) {
-    serve_secured(listener, secret, &SecuritySettings::default());
-}
-
-/// As [`serve`], with the credentials for loads that use TLS or SASL.
-pub fn serve_secured(listener: &TcpListener, secret: &str, security: &SecuritySettings) {
+/// `security` has the credentials for loads that use TLS or SASL.
+pub fn serve(listener: &TcpListener, secret: &str, security: &SecuritySettings) {
     thread::scope(|scope| {
         for socket in listener.incoming() {
             let work = |socket| move || work_for(socket, secret, security, ClockAnchor::wall());
@@ -221,7 +217,7 @@ mod tests {
     use super::*;
     use crate::{
         run::{job::Job, measurement::load, remote::Remote},
-        scenario::Workload,
+        scenario::Scenario,
     };
 
     const HOUR_NS: i64 = 3_600_000_000_000;
@@ -243,7 +239,7 @@ mod tests {
             0,
             SinkOptions { partitions: 1, keeps_records: true, ..SinkOptions::default() },
         );
-        let scenario = Workload { warmup_s: 0, duration_s: 1, ..Workload::default() };
+        let scenario = Scenario { warmup_s: 0, duration_s: 1, ..Scenario::default() };
         let job = Job::on_topic(&scenario, &sink.expect("a port").to_string(), "t", vec![(0, 0)]);
         let mut client_sets = [HOUR_NS, -HOUR_NS].map(|ahead_ns| {
             Box::new(worker(ahead_ns, "right").expect("greeted")) as Box<dyn ClientSet>

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Action, Fault, Workload};
+use super::{Action, Fault, Scenario};
 use crate::{
     quantity::{self, Parsed},
     result::Activity,
@@ -91,7 +91,7 @@ impl Fault {
     }
 }
 
-impl Workload {
+impl Scenario {
     /// The scheduled events that are not faults of nodes.
     pub(crate) fn activities(&self) -> impl Iterator<Item = Activity> {
         self.faults.iter().filter_map(|it| Some(it.activity()?.0))

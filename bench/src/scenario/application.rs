@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, ops::Range, time::Duration};
 use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
 
-use super::{Assignment, Driver, Mode, Pattern, Workload};
+use super::{Assignment, Driver, Mode, Pattern, Scenario};
 use crate::{settings::first_broken, templates::Place};
 
 /// A ramp or a trace is judged in so many parts, unless they would be too short.
@@ -17,7 +17,7 @@ pub(crate) const PART_MIN_S: u64 = 3;
 /// The same for a group's lag, which is three commits of a consumer with Kafka's defaults.
 pub(crate) const LAG_PART_MIN_S: u64 = 15;
 
-impl Workload {
+impl Scenario {
     /// Whether the load measures an application, by its replies or by its group.
     #[must_use]
     pub fn has_application(&self) -> bool {

@@ -4,7 +4,7 @@ use clap::{Arg, ArgMatches};
 use millrace_net::client::error::Result;
 use serde::{Deserializer, Serializer};
 
-use super::{Driver, Mode, Pattern, Workload};
+use super::{Driver, Mode, Pattern, Scenario};
 use crate::{
     quantity::{self, Parsed, field},
     settings::first_broken,
@@ -53,7 +53,7 @@ pub(super) fn flag() -> Arg {
         )
 }
 
-impl Workload {
+impl Scenario {
     /// Whether the consumers start after the producers have finished.
     pub(crate) fn has_backlog(&self) -> bool {
         self.consumer_delay_s == END_S

@@ -10,7 +10,7 @@ use millrace_net::client::{
     transaction::TransactionConfig,
 };
 
-use super::{BatchAs, Driver, Durability, Mode, Pattern, Workload};
+use super::{BatchAs, Driver, Durability, Mode, Pattern, Scenario};
 use crate::{
     compression,
     limit::Limit,
@@ -39,7 +39,7 @@ const RECORD_OVERHEAD: f64 = 32.0;
 /// `client.id` of the load.
 const CLIENT_ID: &str = "millrace-bench";
 
-impl Workload {
+impl Scenario {
     /// Checks how the fields relate.
     ///
     /// # Errors

@@ -73,7 +73,6 @@ impl Pacer {
 /// What the values of records hold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Content {
     /// Random bytes, which do not compress unless --random-bytes-ratio is below 1
     #[default]
@@ -87,7 +86,6 @@ pub enum Content {
 /// How consumers get their partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Assignment {
     /// The benchmark assigns them, and nothing is committed
     #[default]

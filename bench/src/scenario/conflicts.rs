@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use millrace_engine::text::{shown_value, split_setting};
 use millrace_net::client::config::ProducerConfig;
 
-use super::{BatchAs, Content, Driver, Durability, Mode, Workload, sweep::FIELDS};
+use super::{BatchAs, Content, Driver, Durability, Mode, Scenario, sweep::FIELDS};
 use crate::{compression, quantity, records::Sizes};
 
 /// The producer settings that have a field: Kafka's name, librdkafka's other name, and the key.
@@ -39,7 +39,7 @@ fn flag(key: &str) -> String {
     format!("--{}", key.trim_end_matches("_bytes").trim_end_matches("_s").replace('_', "-"))
 }
 
-impl Workload {
+impl Scenario {
     /// The value of one of [`PRODUCER_FIELDS`], by Kafka's name.
     pub(super) fn field_value(&self, name: &str) -> String {
         match name {
@@ -193,7 +193,7 @@ impl Workload {
 }
 
 /// A notice if some `points` have the compression level `name` of `codec`, and none applies it.
-fn idle_level((name, codec): (&str, &str), points: &[(Vec<String>, Workload)]) -> Option<String> {
+fn idle_level((name, codec): (&str, &str), points: &[(Vec<String>, Scenario)]) -> Option<String> {
     let loads = || points.iter().map(|it| &it.1);
     loads().find_map(|it| remove(&mut it.producer_property.clone(), &[name]))?;
     let users = || loads().filter(|it| it.compression_type.eq_ignore_ascii_case(codec));

@@ -5,10 +5,10 @@ use std::fmt;
 use clap::ValueEnum;
 
 use super::{
-    BatchAs, Content, Driver, Mode, Pattern, Workload, conflicts::PRODUCER_FIELDS, setting_name,
+    BatchAs, Content, Driver, Mode, Pattern, Scenario, conflicts::PRODUCER_FIELDS, setting_name,
 };
 
-impl fmt::Display for Workload {
+impl fmt::Display for Scenario {
     /// What is put on a broker, in one line for people.
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(line) = self.describe_shaped() {
@@ -75,7 +75,7 @@ impl fmt::Display for Workload {
 /// The lines of a scenario's TOML that have an effect on its load, or all of them if the scenario
 /// is not one that this version can run.
 pub(crate) fn effective_settings(toml: &str) -> String {
-    let Ok(scenario) = Workload::parse("", toml) else { return toml.to_owned() };
+    let Ok(scenario) = Scenario::parse("", toml) else { return toml.to_owned() };
     let Ok(points) = scenario.points() else { return toml.to_owned() };
     let has_effect = |line: &&str| match line.split_once(" = ") {
         Some((_, "[]" | "\"\"")) => false,
@@ -88,7 +88,7 @@ pub(crate) fn effective_settings(toml: &str) -> String {
     toml.lines().filter(has_effect).collect::<Vec<_>>().join("\n")
 }
 
-impl Workload {
+impl Scenario {
     fn write_sweep(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.vary.is_empty() {
             let name = |text: &str| setting_name(text.split('=').next().unwrap_or_default());

@@ -8,7 +8,7 @@ use millrace_net::client::{
 };
 
 use super::{
-    Driver, Workload,
+    Driver, Scenario,
     yaml::{Document, Entry},
 };
 use crate::quantity::{self, Parsed};
@@ -32,7 +32,7 @@ pub(super) fn is_one(file: &Document) -> bool {
 pub(super) fn apply(
     file: &Document,
     driver: Driver,
-    scenario: &mut Workload,
+    scenario: &mut Scenario,
     notices: &mut Vec<String>,
 ) -> Result<Option<String>> {
     if let Some(entry) = file.get("driverClass") {
@@ -71,7 +71,7 @@ pub(super) fn apply(
 
 /// Where the settings of a file go.
 struct Settings<'s> {
-    scenario: &'s mut Workload,
+    scenario: &'s mut Scenario,
     driver: Driver,
     servers: Option<String>,
     /// Names that the native client does not have.

@@ -10,7 +10,7 @@ use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use super::{Mode, Workload};
+use super::{Mode, Scenario};
 use crate::{
     quantity::{self, Parsed},
     result::{Activity, FaultKind, ROLLING_RESTART},
@@ -212,7 +212,7 @@ impl Fault {
     }
 }
 
-impl Workload {
+impl Scenario {
     pub(super) fn validate_faults(&self) -> Result<()> {
         if self.faults.is_empty() {
             return Ok(());
@@ -268,9 +268,9 @@ impl Workload {
 mod tests {
     use super::*;
 
-    fn scenario(faults: &[&str]) -> Workload {
+    fn scenario(faults: &[&str]) -> Scenario {
         let faults = faults.iter().map(|text| text.parse().expect("a fault")).collect();
-        Workload { faults, keys: 100, ..Workload::default() }
+        Scenario { faults, keys: 100, ..Scenario::default() }
     }
 
     #[test]
@@ -319,9 +319,9 @@ mod tests {
     #[test]
     fn an_error_in_a_file_has_the_line_of_the_fault() {
         let text = "rate = 5\nfaults = [\n  \"kill 1 at 5s for 1s\",\n  \"kil 2 at 9s\",\n]\n";
-        let error = Workload::parse("x.toml", text).expect_err("a typo").to_string();
+        let error = Scenario::parse("x.toml", text).expect_err("a typo").to_string();
         assert!(error.starts_with("x.toml:4: faults: \"kil 2 at 9s\": expected kill"), "{error}");
-        let error = Workload::parse("x.toml", "[[faults]]\nat = 5\n").expect_err("a table");
+        let error = Scenario::parse("x.toml", "[[faults]]\nat = 5\n").expect_err("a table");
         assert!(error.to_string().contains(EXAMPLE), "{error}");
     }
 
@@ -334,9 +334,9 @@ mod tests {
             (scenario(&["kill 1 at 30s for 5s"]), "the load ends at 35 s"),
             (scenario(&["kill 1 at 5s for 5s", "restart 2 at 9s"]), "before \"kill node 1 at"),
             (scenario(&["replay at 9s", "retention at 8s"]), "list the events in order"),
-            (Workload { topic: "t".to_owned(), ..scenario(&["replay at 9s"]) }, "remove --topic"),
-            (Workload { mode: Mode::Saturate, ..sound.clone() }, "--mode paced"),
-            (Workload { keys: 0, ..sound }, "--keys"),
+            (Scenario { topic: "t".to_owned(), ..scenario(&["replay at 9s"]) }, "remove --topic"),
+            (Scenario { mode: Mode::Saturate, ..sound.clone() }, "--mode paced"),
+            (Scenario { keys: 0, ..sound }, "--keys"),
         ] {
             let error = scenario.validate().expect_err(expected).to_string();
             assert!(error.contains(expected), "{error}");
@@ -345,8 +345,8 @@ mod tests {
 
     #[test]
     fn the_buffer_holds_the_load_of_an_outage_unless_it_is_set() {
-        let mut scenario = Workload { rate: 2_000.0, ..scenario(&["kill 1 at 5s for 5s"]) };
-        let buffer = |it: &Workload| it.producer("").expect("valid").buffer_memory;
+        let mut scenario = Scenario { rate: 2_000.0, ..scenario(&["kill 1 at 5s for 5s"]) };
+        let buffer = |it: &Scenario| it.producer("").expect("valid").buffer_memory;
         assert!(buffer(&scenario) > 35 * 2_000 * 1_024);
         scenario.producer_property.push("buffer.memory=2000000".to_owned());
         assert_eq!(buffer(&scenario), 2_000_000);

@@ -11,7 +11,7 @@ use millrace_net::client::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Driver, Workload, conflicts::PRODUCER_FIELDS};
+use super::{Driver, Scenario, conflicts::PRODUCER_FIELDS};
 use crate::{compression, settings::lacking};
 
 /// The settings of librdkafka that [`Batching`] holds.
@@ -22,7 +22,6 @@ const STICKY_MS: &str = "sticky.partitioning.linger.ms";
 /// Whose rules the native driver follows when it forms batches and requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum BatchAs {
     /// Apache Kafka's Java client
     #[default]
@@ -48,7 +47,7 @@ impl fmt::Display for BatchAs {
     }
 }
 
-impl Workload {
+impl Scenario {
     /// The client that runs the load, or that the native driver imitates.
     #[must_use]
     pub fn client(&self) -> BatchAs {

@@ -9,7 +9,7 @@ use millrace_net::client::{
 };
 
 use super::{
-    Effort, Overrides, Pattern, Scenario, Workload, driver_file, library, openmessaging, present,
+    Effort, Overrides, Pattern, Scenario, driver_file, library, openmessaging, present,
     yaml::Document,
 };
 use crate::arrivals::read_trace;
@@ -20,12 +20,25 @@ const KEYS_FOR_FAULTS: u64 = 10_000;
 /// A scenario with what else its files say.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Inputs {
-    scenario: Workload,
-    /// What the released method `scenario` lends.
-    pub(crate) view: Scenario,
-    bootstrap_servers: Option<String>,
-    notices: Vec<String>,
-    conflicts: Vec<String>,
+    /// The load.
+    pub scenario: Scenario,
+    /// The `bootstrap.servers` of the driver file.
+    pub bootstrap_servers: Option<String>,
+    /// One line for each part of the files that is ignored or adapted.
+    pub notices: Vec<String>,
+    /// One line for each conflict between two settings, which says which one wins.
+    pub conflicts: Vec<String>,
+}
+
+/// What turns a scenario into an exploration of producer settings.
+#[derive(Clone, Copy, Debug)]
+pub struct Tuning<'t> {
+    /// The latency limit.
+    pub max_latency_ms: f64,
+    /// How much is measured.
+    pub effort: Effort,
+    /// The properties file with the producer settings from which the exploration starts.
+    pub present: Option<&'t Path>,
 }
 
 impl Inputs {
@@ -34,61 +47,16 @@ impl Inputs {
     /// is the default one.
     ///
     /// A scenario is a built-in name, a TOML file or an OpenMessaging Benchmark workload.
+    /// If `security` asks for TLS or SASL, it replaces the security settings of the files.
+    /// `tuning` changes the load of the files before the flags do.
     ///
     /// # Errors
     /// With the file, the line and the cause.
-    pub fn read(words: &[&str], flags: Option<&Overrides>) -> Result<Self> {
-        Self::read_secured(words, flags, &SecuritySettings::default())
-    }
-
-    /// As [`Inputs::read`]. If `security` asks for TLS or SASL, it replaces the security settings
-    /// of the files.
-    ///
-    /// # Errors
-    /// As [`Inputs::read`].
-    pub fn read_secured(
+    pub fn read(
         words: &[&str],
         flags: Option<&Overrides>,
         security: &SecuritySettings,
-    ) -> Result<Self> {
-        Self::read_prepared(words, flags, security, None)
-    }
-
-    /// As [`Inputs::read_secured`], for the exploration of producer settings under a latency limit
-    /// of `max_latency_ms`. The flags also override the lengths and the values that are explored.
-    ///
-    /// # Errors
-    /// As [`Inputs::read`].
-    pub fn read_for_tuning(
-        words: &[&str],
-        flags: &Overrides,
-        security: &SecuritySettings,
-        tuning: (f64, Effort),
-    ) -> Result<Self> {
-        Self::read_for_tuning_from(words, flags, security, tuning, None)
-    }
-
-    /// As [`Inputs::read_for_tuning`]. The exploration starts from the producer settings in the
-    /// properties file `present`, which the flags override.
-    ///
-    /// # Errors
-    /// As [`Inputs::read`].
-    pub fn read_for_tuning_from(
-        words: &[&str],
-        flags: &Overrides,
-        security: &SecuritySettings,
-        (max_latency_ms, effort): (f64, Effort),
-        present: Option<&Path>,
-    ) -> Result<Self> {
-        Self::read_prepared(words, Some(flags), security, Some((max_latency_ms, effort, present)))
-    }
-
-    /// `tuning` changes the load of the files before the flags do.
-    fn read_prepared(
-        words: &[&str],
-        flags: Option<&Overrides>,
-        security: &SecuritySettings,
-        tuning: Option<(f64, Effort, Option<&Path>)>,
+        tuning: Option<Tuning<'_>>,
     ) -> Result<Self> {
         let (mut scenarios, mut drivers, mut notices) = (Vec::new(), Vec::new(), Vec::new());
         for word in words {
@@ -109,17 +77,17 @@ impl Inputs {
                 "{words}: give at most one scenario or workload and one driver file"
             )));
         }
-        let with_flags = |mut scenario: Workload| {
+        let with_flags = |mut scenario: Scenario| {
             let applied = flags.map_or(Ok(Vec::new()), |flags| flags.apply_to(&mut scenario));
             applied
                 .map(|it| (scenario, it))
                 .map_err(|error| ClientError::invalid(error.to_string()))
         };
         let mut scenario = scenarios.pop().unwrap_or_default();
-        let Workload { driver, reply_topic, .. } = with_flags(scenario.clone())?.0;
+        let Scenario { driver, reply_topic, .. } = with_flags(scenario.clone())?.0;
         // The producer's own wait would count as the application's.
         if reply_topic != scenario.reply_topic
-            && scenario.linger_ms == Workload::default().linger_ms
+            && scenario.linger_ms == Scenario::default().linger_ms
         {
             scenario.linger_ms = 0;
         }
@@ -131,7 +99,7 @@ impl Inputs {
             scenario = scenario.with_security(security);
         }
         let (mut ignored, mut narrowed) = (None, None);
-        if let Some((max_latency_ms, effort, file)) = tuning {
+        if let Some(Tuning { max_latency_ms, effort, present: file }) = tuning {
             let flagged = with_flags(scenario.clone())?.0;
             let settings = file.map(|it| present::read(it, flagged.client(), &mut notices));
             ignored = scenario.keys_not_tuned();
@@ -143,37 +111,12 @@ impl Inputs {
         conflicts.extend(ignored.into_iter().chain(narrowed));
         notices.extend(add_keys_for_faults(&mut scenario));
         notices.extend(check_trace(&scenario)?);
-        let view = scenario.clone().released();
-        Ok(Self { view, scenario, bootstrap_servers, notices, conflicts })
-    }
-
-    /// The load.
-    #[must_use]
-    pub fn workload(&self) -> &Workload {
-        &self.scenario
-    }
-
-    /// The `bootstrap.servers` of the driver file.
-    #[must_use]
-    pub fn bootstrap_servers(&self) -> Option<&str> {
-        self.bootstrap_servers.as_deref()
-    }
-
-    /// One line for each conflict between two settings, which says which one wins.
-    #[must_use]
-    pub fn conflicts(&self) -> &[String] {
-        &self.conflicts
-    }
-
-    /// One line for each part of the files that is ignored or adapted.
-    #[must_use]
-    pub fn notices(&self) -> &[String] {
-        &self.notices
+        Ok(Self { scenario, bootstrap_servers, notices, conflicts })
     }
 }
 
 /// Gives keys to a scenario that has faults and no keys, and returns the notice.
-fn add_keys_for_faults(scenario: &mut Workload) -> Option<String> {
+fn add_keys_for_faults(scenario: &mut Scenario) -> Option<String> {
     if scenario.faults.is_empty() || scenario.keys > 0 {
         return None;
     }
@@ -184,12 +127,12 @@ fn add_keys_for_faults(scenario: &mut Workload) -> Option<String> {
     ))
 }
 
-fn built_in_or_toml(word: &str) -> Result<Workload> {
+fn built_in_or_toml(word: &str) -> Result<Scenario> {
     if let Some(text) = library::text(word) {
-        return Workload::parse(word, text);
+        return Scenario::parse(word, text);
     }
     let text = read(word, FileKind::Toml)?;
-    let scenario = Workload::parse(word, &text)?;
+    let scenario = Scenario::parse(word, &text)?;
     if text.parse::<toml::Table>().is_ok_and(|table| table.is_empty()) {
         let file = escape_controls(word);
         return Err(ClientError::invalid(format!("{file}: the file has no settings")));
@@ -212,7 +155,7 @@ fn read(word: &str, kind: FileKind) -> Result<String> {
 }
 
 /// Reads the trace before a broker is started. Returns a notice if the run ends before the trace.
-fn check_trace(scenario: &Workload) -> Result<Option<String>> {
+fn check_trace(scenario: &Scenario) -> Result<Option<String>> {
     // A pipe can be read only once.
     if scenario.arrivals != Pattern::Trace || !Path::new(&scenario.trace).is_file() {
         return Ok(None);

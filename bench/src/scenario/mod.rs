@@ -36,7 +36,7 @@ pub(crate) use describe::effective_settings;
 pub use fault::Fault;
 pub(crate) use fault::{Action, NodeChoice};
 pub use imitation::BatchAs;
-pub use inputs::Inputs;
+pub use inputs::{Inputs, Tuning};
 pub use library::names;
 use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
@@ -48,56 +48,18 @@ pub(crate) use sweep::setting_name;
 pub(crate) use tuning::Axis;
 pub use tuning::Effort;
 
-pub use crate::released::scenario::Scenario;
 use crate::{
     arrivals::{Arrivals, Pattern, Shape, read_trace},
     quantity::{self, field},
     secrets,
 };
 
-/// The keys that release 0.3.0 lacks. A stored scenario omits them at their defaults, so that
-/// earlier releases can replay it.
-const ADDED_KEYS: &[&str] = &[
-    "batch_as",
-    "batch_records",
-    "request_batches",
-    "write_limit_bytes",
-    "named_load",
-    "load",
-    "preheat_limit_s",
-    "client_version",
-    "byte_rate",
-    "rate_steps",
-    "record_sizes",
-    "payload",
-    "random_bytes_ratio",
-    "payload_file",
-    "payload_topic",
-    "header",
-    "key_skew",
-    "assignment",
-    "consumer_work_us",
-    "limit",
-    "reply_topic",
-    "match",
-    "reply_match",
-    "reply_timeout_s",
-    "watch_group",
-    "key_template",
-    "value_template",
-    "csv_file",
-    "schema",
-    "key_schema",
-    "message",
-];
-
 const APPLICATION: &str = "Your application";
 
 /// A load, in every detail. The flags override the scenario's own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, Args)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
-pub struct Workload {
+pub struct Scenario {
     /// Name, for reports.
     #[arg(skip)]
     pub name: String,
@@ -352,7 +314,7 @@ pub struct Workload {
 }
 
 /// The defaults, but for the three texts that a constant cannot hold.
-const DEFAULTS: Workload = Workload {
+const DEFAULTS: Scenario = Scenario {
     name: String::new(),
     description: String::new(),
     mode: Mode::Paced,
@@ -424,21 +386,21 @@ const DEFAULTS: Workload = Workload {
     message: String::new(),
 };
 
-impl Default for Workload {
+impl Default for Scenario {
     fn default() -> Self {
         let [name, acks, compression_type] = ["custom", "all", "none"].map(str::to_owned);
         Self { name, acks, compression_type, ..DEFAULTS }
     }
 }
 
-impl Workload {
+impl Scenario {
     /// The scenario of this name, or in this file: TOML, or a workload of the OpenMessaging
     /// Benchmark if its name ends in `.yaml`. [`Inputs`] also has the notices about the file.
     ///
     /// # Errors
     /// When there is none, or with the line that says nothing known.
     pub fn find(word: &str) -> Result<Self> {
-        Ok(Inputs::read(&[word], None)?.workload().clone())
+        Ok(Inputs::read(&[word], None, &Default::default(), None)?.scenario)
     }
 
     /// Reads a scenario file; `origin` is its name, for errors.
@@ -464,16 +426,10 @@ impl Workload {
         Ok(scenario)
     }
 
-    /// The fields as a file that [`Workload::parse`] reads.
+    /// The fields as a file that [`Scenario::parse`] reads.
     #[must_use]
     pub fn to_toml(&self) -> String {
-        let text =
-            |it: &Self| toml::to_string(it).expect("numbers, words and lists of words are TOML");
-        let defaults = text(&Self::default());
-        let is_added =
-            |line: &&str| line.split_once(" = ").is_some_and(|it| ADDED_KEYS.contains(&it.0));
-        let omitted: Vec<&str> = defaults.split_inclusive('\n').filter(is_added).collect();
-        text(self).split_inclusive('\n').filter(|line| !omitted.contains(line)).collect()
+        toml::to_string(self).expect("numbers, words and lists of words are TOML")
     }
 
     /// When the load ends, since its start.
@@ -534,7 +490,7 @@ fn plain_cause(message: &str) -> String {
 }
 
 /// Reads a scenario file; `origin` is its name, for errors.
-pub(crate) fn parse_toml<T: DeserializeOwned>(origin: &str, text: &str) -> Result<T> {
+fn parse_toml<T: DeserializeOwned>(origin: &str, text: &str) -> Result<T> {
     toml::from_str(text).map_err(|error| {
         let at = error.span().map_or(0, |span| span.start);
         let line = 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();

@@ -3,7 +3,7 @@
 use millrace_engine::text::{escape_controls, split_setting};
 use millrace_net::client::error::{ClientError, Result};
 
-use super::{Mode, Workload, sweep::field};
+use super::{Mode, Scenario, sweep::field};
 use crate::settings::first_broken;
 
 /// The key that selects named loads, and the name of that setting in a point.
@@ -35,7 +35,7 @@ impl<'s> NamedLoads<'s> {
         !self.0.is_empty() && self.0.iter().all(|load| load.1.iter().any(|it| it.0 == key))
     }
 
-    pub fn check(&self, point: &Workload) -> Result<()> {
+    pub fn check(&self, point: &Scenario) -> Result<()> {
         first_broken(&[(
             self.0.is_empty() || point.is_shaped(),
             "a named load needs batch-records",
@@ -62,7 +62,7 @@ fn parse(text: &str) -> Result<(&str, Settings<'_>)> {
     Ok((name, words.split_whitespace().map(setting).collect::<Result<_>>()?))
 }
 
-impl Workload {
+impl Scenario {
     /// Of two with the same name, the later one counts.
     pub(super) fn named_loads(&self) -> Result<NamedLoads<'_>> {
         let mut all: Vec<(&str, Settings<'_>)> = Vec::new();

@@ -9,7 +9,7 @@ use millrace_engine::config::nearest;
 use millrace_net::client::error::{ClientError, Result};
 
 use super::{
-    Mode, Workload,
+    Mode, Scenario,
     yaml::{Document, Entry},
 };
 use crate::records::PayloadFile;
@@ -55,7 +55,7 @@ const UNSUPPORTED_ENDINGS: [&str; 2] = ["distribution", "list"];
 
 /// A workload as its file gives it: `producers` and `consumers` of the scenario are per topic.
 struct WorkloadFile {
-    scenario: Workload,
+    scenario: Scenario,
     backlog_gib: u64,
     is_randomized: bool,
     random_bytes_ratio: f64,
@@ -63,8 +63,8 @@ struct WorkloadFile {
 }
 
 /// The scenario that a workload file asks for. Adds to `notices` what the user should know.
-pub(super) fn scenario(file: &Document, notices: &mut Vec<String>) -> Result<Workload> {
-    let scenario = Workload { warmup_s: 60, ..Workload::default() };
+pub(super) fn scenario(file: &Document, notices: &mut Vec<String>) -> Result<Scenario> {
+    let scenario = Scenario { warmup_s: 60, ..Scenario::default() };
     let mut workload = WorkloadFile {
         scenario,
         backlog_gib: 0,
@@ -176,7 +176,7 @@ impl WorkloadFile {
 
     /// Turns clients per topic into totals. Returns a notice if topics have to share clients.
     fn count_clients(&mut self) -> Option<String> {
-        let Workload { topics, partitions, producers, consumers, subscriptions, .. } =
+        let Scenario { topics, partitions, producers, consumers, subscriptions, .. } =
             &mut self.scenario;
         if *subscriptions == 0 {
             (*subscriptions, *consumers) = (1, 0);

@@ -2,7 +2,7 @@
 
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 
-use super::{Mode, Workload, backlog, sweep::FIELDS};
+use super::{Mode, Scenario, backlog, sweep::FIELDS};
 use crate::quantity::{self, WithByteRate};
 
 /// The flags of a command line that are fields of a scenario.
@@ -17,7 +17,7 @@ impl Overrides {
     ///
     /// # Errors
     /// Never: the values were checked when the command line was read.
-    pub fn apply_to(&self, scenario: &mut Workload) -> Result<Vec<String>, Error> {
+    pub fn apply_to(&self, scenario: &mut Scenario) -> Result<Vec<String>, Error> {
         let given = |field: &str| self.is_given(field);
         let mut folded = scenario.fold_properties();
         let mut notices = scenario.make_way_for_flags(&given);
@@ -44,7 +44,7 @@ impl Overrides {
 
     /// Whether neither these flags nor `scenario` choose a value for its key `field`.
     #[must_use]
-    pub fn leave_open(&self, scenario: &Workload, field: &str) -> bool {
+    pub fn leave_open(&self, scenario: &Scenario, field: &str) -> bool {
         let is_default =
             toml::Table::try_from(scenario).is_ok_and(|it| it.get(field) == FIELDS.get(field));
         is_default && !self.is_given(field) && !scenario.varies(field)
@@ -60,7 +60,7 @@ impl Overrides {
 impl Args for Overrides {
     fn augment_args(command: Command) -> Command {
         // For an update no flag is required and none has a default.
-        WithByteRate::<Workload>::augment_args_for_update(command).arg(backlog::flag())
+        WithByteRate::<Scenario>::augment_args_for_update(command).arg(backlog::flag())
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -79,7 +79,7 @@ impl FromArgMatches for Overrides {
     }
 }
 
-fn lists(it: &mut Workload) -> [&mut Vec<String>; 7] {
+fn lists(it: &mut Scenario) -> [&mut Vec<String>; 7] {
     [
         &mut it.topic_config,
         &mut it.producer_property,

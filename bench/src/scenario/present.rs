@@ -12,7 +12,7 @@ use millrace_net::client::{
     error::{ClientError, Result},
 };
 
-use super::{BatchAs, Workload, conflicts::PRODUCER_FIELDS};
+use super::{BatchAs, Scenario, conflicts::PRODUCER_FIELDS};
 use crate::quantity::Parsed;
 
 /// librdkafka's default of `batch.size`, and of the requests in flight without idempotence.
@@ -60,7 +60,7 @@ const OF_LIBRDKAFKA: [&str; 13] = [
     "sticky.partitioning.linger.ms",
 ];
 
-impl Workload {
+impl Scenario {
     /// The value of a producer property.
     pub(crate) fn property(&self, name: &str) -> Option<&str> {
         let mut properties = self.producer_property.iter().filter_map(|it| split_setting(it));
@@ -192,8 +192,8 @@ fn meant(name: &str) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    fn started(batch_as: BatchAs, text: &str) -> Result<Workload> {
-        let mut load = Workload { batch_as, ..Workload::default() };
+    fn started(batch_as: BatchAs, text: &str) -> Result<Scenario> {
+        let mut load = Scenario { batch_as, ..Scenario::default() };
         load.start_from(parse("f", text, batch_as, &mut Vec::new())?, load.clone());
         Ok(load)
     }

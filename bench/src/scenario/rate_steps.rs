@@ -6,7 +6,7 @@ use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 
-use super::Workload;
+use super::Scenario;
 use crate::{
     arrivals::Arrivals,
     quantity::{self, Rate},
@@ -67,7 +67,7 @@ impl Timetable {
     }
 }
 
-impl Workload {
+impl Scenario {
     pub(super) fn steps(&self) -> Result<Vec<Step>> {
         let step = |text: &str| {
             let (rate, length) = text.split_once(':')?;
@@ -142,12 +142,12 @@ mod tests {
     #[test]
     fn each_second_has_the_rate_of_its_step() {
         let rate_steps = "100:2s,0:1s,1k:1".to_owned();
-        let load = Workload {
+        let load = Scenario {
             rate_steps,
             warmup_s: 0,
             duration_s: 6,
             producers: 3,
-            ..Workload::default()
+            ..Scenario::default()
         };
         let timetable = load.timetable().expect("valid steps");
         let mut counts = [0; 6];
@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(counts, [100, 100, 0, 1_000, 100, 100]);
         for text in ["5k", "0:5s", "5k:0", "5k:500ms", "-1:5s", "inf:5s"] {
             assert!(
-                Workload { rate_steps: text.into(), ..load.clone() }.validate().is_err(),
+                Scenario { rate_steps: text.into(), ..load.clone() }.validate().is_err(),
                 "{text}"
             );
         }

@@ -2,13 +2,13 @@
 
 use millrace_net::client::error::{ClientError, Result};
 
-use super::{Content, Driver, Mode, Workload};
+use super::{Content, Driver, Mode, Scenario};
 use crate::settings::first_broken;
 
 /// Kafka's default `socket.request.max.bytes`.
 const REQUEST_BYTES_MAX: usize = 100 << 20;
 
-impl Workload {
+impl Scenario {
     /// Whether the clients send copies of one batch, with many connections on each thread.
     pub(crate) fn is_shaped(&self) -> bool {
         self.batch_records > 0

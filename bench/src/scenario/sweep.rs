@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
 use super::{
-    Workload,
+    Scenario,
     conflicts::{PRODUCER_FIELDS, remove},
     named_loads::{LOAD, NamedLoads},
 };
@@ -25,7 +25,7 @@ use crate::{compression, quantity::Rate, settings::setting};
 
 /// Every key of a scenario, with its default.
 pub(super) static FIELDS: LazyLock<Table> =
-    LazyLock::new(|| Table::try_from(Workload::default()).unwrap_or_default());
+    LazyLock::new(|| Table::try_from(Scenario::default()).unwrap_or_default());
 
 /// Most points of a grid that is run, and of one that pairs are picked from.
 const POINTS_MAX: usize = 1_000;
@@ -48,7 +48,7 @@ pub enum Design {
     Pairwise,
 }
 
-impl Workload {
+impl Scenario {
     /// Each point with its settings, as `name=value`; without `vary`, the scenario itself.
     ///
     /// # Errors
@@ -274,7 +274,7 @@ fn point(
     named: &NamedLoads<'_>,
     factors: &[Factor<'_>],
     row: &[usize],
-) -> Result<(Vec<String>, Workload)> {
+) -> Result<(Vec<String>, Scenario)> {
     let (mut settings, mut properties) = (Vec::new(), Vec::new());
     for (factor, at) in factors.iter().zip(row) {
         let text = factor.values[*at].trim();
@@ -290,11 +290,11 @@ fn point(
         settings.push(format!("{}={text}", factor.name));
     }
     let read = fields
-        .try_into::<Workload>()
+        .try_into::<Scenario>()
         .map_err(|it| ClientError::invalid(super::plain_cause(it.message())));
-    let complete = |mut scenario: Workload| {
+    let complete = |mut scenario: Scenario| {
         properties.into_iter().for_each(|(owner, it)| scenario.list(owner).push(it));
-        let scenario = Workload { byte_rate: 0, ..scenario.settled() };
+        let scenario = Scenario { byte_rate: 0, ..scenario.settled() };
         named.check(&scenario)?;
         scenario.validate().map(|()| scenario)
     };
@@ -340,8 +340,8 @@ fn pairs(row: &[usize]) -> impl Iterator<Item = [usize; 4]> {
 mod tests {
     use super::*;
 
-    fn points(vary: &[&str]) -> Result<Vec<(Vec<String>, Workload)>> {
-        Workload { vary: vary.iter().map(|it| (*it).into()).collect(), ..Workload::default() }
+    fn points(vary: &[&str]) -> Result<Vec<(Vec<String>, Scenario)>> {
+        Scenario { vary: vary.iter().map(|it| (*it).into()).collect(), ..Scenario::default() }
             .points()
     }
 
@@ -352,7 +352,7 @@ mod tests {
         let seen: Vec<_> = found.iter().map(|(_, it)| (&*it.acks, it.batch_size_bytes)).collect();
         assert_eq!(seen, [("0", 10), ("0", 20), ("all", 10), ("all", 20)]);
         assert_eq!(found[1].0, ["acks=0", "batch.size=20", "rate=7"]);
-        assert_eq!(points(&[]), Ok(vec![(Vec::new(), Workload::default())]));
+        assert_eq!(points(&[]), Ok(vec![(Vec::new(), Scenario::default())]));
     }
 
     #[test]
@@ -385,7 +385,7 @@ mod tests {
             assert!(points(&[text]).is_err(), "{text}");
         }
         let vary = ["producer:metadata.broker.list=a", "retries=1", "topic:x=1"].map(str::to_owned);
-        let mut load = Workload { vary: vary.into(), ..Workload::default() };
+        let mut load = Scenario { vary: vary.into(), ..Scenario::default() };
         assert_eq!(load.remove_foreign_settings(), ["producer:metadata.broker.list"]);
     }
 

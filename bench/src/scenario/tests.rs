@@ -3,10 +3,10 @@ use clap::{Command, FromArgMatches};
 use super::*;
 
 /// The flags of a command line, over the scenario `name`.
-fn with_flags(name: &str, flags: &[&str]) -> Workload {
+fn with_flags(name: &str, flags: &[&str]) -> Scenario {
     let command = Overrides::augment_args(Command::new("run").no_binary_name(true));
     let matches = command.try_get_matches_from(flags).expect("known flags");
-    let mut scenario = Workload::find(name).expect("it is in the library");
+    let mut scenario = Scenario::find(name).expect("it is in the library");
     let overrides = Overrides::from_arg_matches(&matches).expect("any will do");
     overrides.apply_to(&mut scenario).expect("they were checked");
     scenario
@@ -15,23 +15,23 @@ fn with_flags(name: &str, flags: &[&str]) -> Workload {
 #[test]
 fn every_named_scenario_is_sound_and_bears_its_name() {
     for name in names() {
-        let scenario = Workload::find(name).expect("it reads");
+        let scenario = Scenario::find(name).expect("it reads");
         assert_eq!(scenario.name, name);
         assert!(!scenario.description.is_empty(), "{name}");
         scenario.points().expect("it can be run");
-        assert_eq!(Workload::parse(name, &scenario.to_toml()), Ok(scenario), "for a replay");
+        assert_eq!(Scenario::parse(name, &scenario.to_toml()), Ok(scenario), "for a replay");
     }
 }
 
 #[test]
 fn flags_change_only_what_they_name() {
-    let plain = Workload::find("small-latency").expect("it is in the library");
+    let plain = Scenario::find("small-latency").expect("it is in the library");
     assert_eq!(with_flags("small-latency", &[]), plain);
     let changed = with_flags(
         "small-latency",
         &["--rate", "7", "--duration", "9", "--record-size=99", "--topic-config", "a=b"],
     );
-    let mut expected = Workload { rate: 7.0, duration_s: 9, record_size_bytes: 99, ..plain };
+    let mut expected = Scenario { rate: 7.0, duration_s: 9, record_size_bytes: 99, ..plain };
     expected.topic_config.push("a=b".to_owned());
     assert_eq!(changed, expected);
     let pinned = with_flags("acks-sweep", &["--rate=7", "--acks=1", "--vary=producers=1,2"]);
@@ -87,7 +87,7 @@ fn many_saturating_producers_get_small_buffers_unless_told_otherwise() {
 fn every_field_is_a_flag() {
     let command = Overrides::augment_args(Command::new("run"));
     let flags: Vec<&str> = command.get_arguments().filter_map(clap::Arg::get_long).collect();
-    let text = toml::to_string(&Workload::default()).expect("it is TOML");
+    let text = toml::to_string(&Scenario::default()).expect("it is TOML");
     for field in text.lines().filter_map(|line| line.split(" = ").next()) {
         let field = if field == "byte_rate" { "rate" } else { field };
         let flag = field.trim_end_matches("_bytes").replace('_', "-");
@@ -100,8 +100,8 @@ fn every_field_is_a_flag() {
 
 #[test]
 fn a_backlog_has_the_size_that_its_flag_asks_for() {
-    let records = |it: &Workload| it.schedule().expect("no trace").of_producer(0).count();
-    let built_in = Workload::find("backlog").expect("it is in the library");
+    let records = |it: &Scenario| it.schedule().expect("no trace").of_producer(0).count();
+    let built_in = Scenario::find("backlog").expect("it is in the library");
     assert!(built_in.to_toml().contains("consumer_delay_s = \"end\"\n"));
     assert!(built_in.to_string().starts_with("a backlog of 1500000 records of 1024 B, acks=all"));
     for name in ["backlog", "throughput-1k", "catch-up-read"] {
@@ -116,17 +116,17 @@ fn a_backlog_has_the_size_that_its_flag_asks_for() {
 
 #[test]
 fn an_unknown_field_is_refused_with_its_line() {
-    let error = Workload::parse("x.toml", "rate = 5\nrecrd_size = 7\n").expect_err("a slip");
+    let error = Scenario::parse("x.toml", "rate = 5\nrecrd_size = 7\n").expect_err("a slip");
     assert!(error.to_string().starts_with("x.toml:2: unknown field `recrd_size`"), "{error}");
     assert!(!error.to_string().contains('\n'), "{error}");
-    let error = Workload::find("no-such").expect_err("there is none").to_string();
+    let error = Scenario::find("no-such").expect_err("there is none").to_string();
     assert!(error.contains("small-latency"), "{error}");
 }
 
 #[test]
 fn the_largest_seed_comes_back_for_a_replay() {
-    let scenario = Workload { seed: u64::MAX, ..Workload::default() };
-    assert_eq!(Workload::parse("x.toml", &scenario.to_toml()), Ok(scenario));
+    let scenario = Scenario { seed: u64::MAX, ..Scenario::default() };
+    assert_eq!(Scenario::parse("x.toml", &scenario.to_toml()), Ok(scenario));
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn a_workload_of_the_openmessaging_benchmark_reads() {
         openmessaging::scenario(&file, &mut Vec::new())
     };
     let scenario = read(text).expect("a workload");
-    let expected = Workload {
+    let expected = Scenario {
         name: "1 topic / 3 partitions".to_owned(),
         partitions: 3,
         record_size_bytes: 100,
@@ -170,7 +170,7 @@ fn a_workload_of_the_openmessaging_benchmark_reads() {
         rate: 50_000.0,
         warmup_s: 60,
         duration_s: 900,
-        ..Workload::default()
+        ..Scenario::default()
     };
     assert_eq!(scenario, expected);
     assert_eq!(read("producerRate: 0").expect("a search").mode, Mode::Sustainable);
@@ -179,10 +179,10 @@ fn a_workload_of_the_openmessaging_benchmark_reads() {
 }
 
 /// The first point of the scenario `text` under `flags`, and the notices.
-fn settled(text: &str, flags: &str) -> (Workload, String) {
+fn settled(text: &str, flags: &str) -> (Scenario, String) {
     let command = Overrides::augment_args(Command::new("run").no_binary_name(true));
     let matches = command.try_get_matches_from(flags.split_whitespace()).expect("known flags");
-    let mut scenario = Workload::parse("x.toml", text).expect("a scenario");
+    let mut scenario = Scenario::parse("x.toml", text).expect("a scenario");
     let notices = Overrides::from_arg_matches(&matches).expect("any").apply_to(&mut scenario);
     (scenario.points().expect(flags).remove(0).1, notices.expect("checked").join("\n"))
 }
@@ -218,9 +218,7 @@ fn a_conflict_has_one_winner_that_the_label_and_a_notice_name() {
 }
 
 #[test]
-fn a_stored_scenario_has_new_keys_only_if_they_are_used() {
-    let stored = Workload::default().to_toml();
-    assert_eq!(stored, toml::to_string(&Scenario::default()).expect("it is TOML"));
+fn a_stored_scenario_reads_back_the_same() {
     let (load, _) = settled("", "--payload json --header a=b --limit p99=5ms");
-    assert_eq!(Workload::parse("", &load.to_toml()), Ok(load));
+    assert_eq!(Scenario::parse("", &load.to_toml()), Ok(load));
 }

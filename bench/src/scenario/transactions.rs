@@ -2,10 +2,10 @@
 
 use millrace_net::client::{error::Result, transaction::TransactionConfig};
 
-use super::{Driver, Pacer, Workload};
+use super::{Driver, Pacer, Scenario};
 use crate::settings::{first_broken, setting};
 
-impl Workload {
+impl Scenario {
     /// Whether the producers send in transactions.
     pub(crate) fn has_transactions(&self) -> bool {
         self.transaction_records > 0 || self.transaction_duration_ms > 0

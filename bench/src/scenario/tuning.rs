@@ -3,7 +3,7 @@
 use millrace_engine::text::split_setting;
 use millrace_net::client::error::{ClientError, Result};
 
-use super::{BatchAs, Content, Design, Mode, Workload, conflicts::PRODUCER_FIELDS, setting_name};
+use super::{BatchAs, Content, Design, Mode, Scenario, conflicts::PRODUCER_FIELDS, setting_name};
 use crate::settings::setting;
 
 /// The values of `linger.ms` from which those are chosen that fit a latency limit.
@@ -20,7 +20,6 @@ const BUFFERS_MAX_BYTES: usize = 512 << 20;
 
 /// How much is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Effort {
     /// About ten minutes for each target.
     Full,
@@ -45,8 +44,8 @@ fn names_buffer(settings: &[String]) -> bool {
     settings.iter().any(|it| it.trim_start_matches("producer:").starts_with(BUFFER))
 }
 
-impl Workload {
-    /// The notice about the keys of this scenario that [`Workload::prepare_tuning`] replaces.
+impl Scenario {
+    /// The notice about the keys of this scenario that [`Scenario::prepare_tuning`] replaces.
     pub(super) fn keys_not_tuned(&self) -> Option<String> {
         let default = Self::default();
         let keys = [
@@ -218,7 +217,7 @@ mod tests {
     #[test]
     fn only_keyed_java_batches_need_more_memory_and_the_present_settings_do_not_get_it() {
         let (partitions, batch_size_bytes) = (200, 256 << 10);
-        let load = Workload { keys: 10_000, partitions, batch_size_bytes, ..Workload::default() };
+        let load = Scenario { keys: 10_000, partitions, batch_size_bytes, ..Scenario::default() };
         let (present, is_enough) = load.present(&load.axes().expect("none vary"));
         let buffer = |settings: &[String]| {
             load.trial(settings).and_then(|it| it.producer("")).expect("valid").buffer_memory >> 20
@@ -233,7 +232,7 @@ mod tests {
     fn every_key_that_tuning_replaces_is_named() {
         let text = "limit = ['end-to-end.p99=1us']\nmode = 'saturate'\nvary = ['linger.ms=1,2']\n\
                     design = 'pairwise'\nwarmup_s = 7\nduration_s = 7\nrepetitions = 7\nkeys = 7";
-        let given = Workload::parse("mine.toml", text).expect("valid");
+        let given = Scenario::parse("mine.toml", text).expect("valid");
         let (mut tuned, notice) = (given.clone(), given.keys_not_tuned().expect("some are"));
         tuned.prepare_tuning(20.0, Effort::Full, BatchAs::Java);
         let [given, tuned] =
@@ -241,14 +240,14 @@ mod tests {
         for key in text.lines().filter_map(|line| line.split(' ').next()) {
             assert_eq!(given.get(key) != tuned.get(key), notice.contains(key), "{key}");
         }
-        assert_eq!(Workload::default().keys_not_tuned(), None);
+        assert_eq!(Scenario::default().keys_not_tuned(), None);
     }
 
     #[test]
     fn librdkafka_has_its_own_rules_for_timeouts_and_buffers() {
         let is_valid = |batch_as, property: &str| {
             let producer_property = vec![property.to_owned()];
-            Workload { batch_as, producer_property, ..Workload::default() }.validate().is_ok()
+            Scenario { batch_as, producer_property, ..Scenario::default() }.validate().is_ok()
         };
         for property in ["delivery.timeout.ms=10000", "delivery.timeout.ms=0", "buffer.memory=9000"]
         {
@@ -260,7 +259,7 @@ mod tests {
 
     #[test]
     fn a_later_vary_replaces_an_axis_and_the_safest_acks_comes_first() {
-        let mut load = Workload::default();
+        let mut load = Scenario::default();
         load.prepare_tuning(20.0, Effort::Quick, BatchAs::Java);
         load.vary.extend(["batch-size=1k,1024,2k".to_owned(), "acks=0,-1".to_owned()]);
         let axes = load.axes().expect("producer settings");

@@ -5,7 +5,7 @@ use millrace_net::client::error::{ClientError, Result};
 use super::{cluster::NODES, product_of};
 use crate::{
     result::{Activity, Lineup},
-    scenario::{Action, NodeChoice, Workload},
+    scenario::{Action, NodeChoice, Scenario},
     secrets::{hidden, hidden_in_target},
 };
 
@@ -16,7 +16,7 @@ impl Lineup {
     ///
     /// # Errors
     /// If a target is an address, or lacks a node that a fault names.
-    pub fn fit_to(&mut self, scenario: &Workload) -> Result<()> {
+    pub fn fit_to(&mut self, scenario: &Scenario) -> Result<()> {
         if scenario.faults.is_empty() {
             return Ok(());
         }
@@ -55,12 +55,12 @@ impl Activity {
 }
 
 /// The settings of started brokers, so that the events of `scenario` wait at most 5 s to begin.
-pub(super) fn settings(scenario: &Workload) -> Vec<(&'static str, &'static str)> {
+pub(super) fn settings(scenario: &Scenario) -> Vec<(&'static str, &'static str)> {
     let used = Activity::ALL.into_iter().filter(|it| scenario.activities().any(|own| own == *it));
     used.filter_map(|it| Some((it.interval_setting()?, "5000"))).collect()
 }
 
-fn check_numbers(scenario: &Workload, target: &str, nodes: usize) -> Result<()> {
+fn check_numbers(scenario: &Scenario, target: &str, nodes: usize) -> Result<()> {
     let mut faults = scenario.faults.iter();
     match faults.find(|it| matches!(it.action, Action::Node(_, NodeChoice::Number(n)) if n > nodes))
     {
@@ -82,7 +82,7 @@ pub(crate) fn not_started(target: &str) -> ClientError {
 mod tests {
     use super::*;
 
-    fn fitted(scenario: &Workload, targets: &[&str]) -> Result<Vec<String>> {
+    fn fitted(scenario: &Scenario, targets: &[&str]) -> Result<Vec<String>> {
         let targets = targets.iter().map(|it| (*it).to_owned()).collect();
         let mut lineup = Lineup { targets, ..Lineup::default() };
         lineup.fit_to(scenario).map(|()| lineup.targets)
@@ -90,12 +90,12 @@ mod tests {
 
     #[test]
     fn a_replicated_scenario_with_faults_gets_three_nodes() {
-        let failover = Workload::find("failover").expect("it is built in");
+        let failover = Scenario::find("failover").expect("it is built in");
         assert_eq!(fitted(&failover, &[]).expect("the default"), ["millrace-3"]);
         let both = fitted(&failover, &["millrace+shards=1", "kafka", "kafka-3"]).expect("started");
         assert_eq!(both, ["millrace-3+shards=1", "kafka-3", "kafka-3"]);
-        let single = Workload { replication_factor: 1, ..failover };
+        let single = Scenario { replication_factor: 1, ..failover };
         assert_eq!(fitted(&single, &["millrace"]).expect("started"), ["millrace"]);
-        assert!(fitted(&Workload::default(), &[]).expect("no faults").is_empty());
+        assert!(fitted(&Scenario::default(), &[]).expect("no faults").is_empty());
     }
 }

@@ -39,7 +39,7 @@ use crate::{
     hosts::{GoOn, Host, Hosts, free_port, interrupted},
     payload::new_run,
     result::{FaultKind, Lineup},
-    scenario::Workload,
+    scenario::Scenario,
     secrets::{hidden_in_target, target_parts},
     settings::setting,
 };
@@ -117,7 +117,7 @@ struct Startup<'s> {
     /// Their hosts with the addresses to listen on, or none for this host.
     hosts: &'s [(Arc<Host>, String)],
     /// The scenario whose events they are started for.
-    scenario: Option<&'s Workload>,
+    scenario: Option<&'s Scenario>,
     /// Whether a worker leads the loads, and has checked the endpoint of the metrics.
     is_led_inside: bool,
 }
@@ -219,65 +219,17 @@ impl Target {
         }
     }
 
-    /// All that `lineup` names, started where it says so.
+    /// All that `lineup` names, started where it says so, with the settings that the events of
+    /// `scenario` need. Brokers start on `hosts` if that has any for them. Otherwise they start
+    /// here, and with `has_own_cpus` they get half of the CPUs if that is enough for them.
+    ///
+    /// Gives up as soon as `go_on` returns false. Started brokers have a process group of their
+    /// own, so Ctrl-C does not reach them.
     ///
     /// # Errors
     /// When a broker does not start, with the end of what it said, or a metric is not to be had.
-    pub fn all(lineup: &Lineup, launcher: &BrokerLauncher) -> Result<Vec<Self>> {
-        Self::all_while(lineup, launcher, &|| true)
-    }
-
-    /// As [`Target::all`], but gives up as soon as `go_on` returns false. Started brokers have a
-    /// process group of their own, so Ctrl-C does not reach them.
-    ///
-    /// # Errors
-    /// As [`Target::all`].
-    pub fn all_while(
-        lineup: &Lineup,
-        launcher: &BrokerLauncher,
-        go_on: &dyn Fn() -> bool,
-    ) -> Result<Vec<Self>> {
-        Self::open_all(lineup, launcher, Startup::here(go_on))
-    }
-
-    /// As [`Target::all_while`], but the brokers get half of the CPUs if that is enough for them. A
-    /// runner then keeps its clients on the other half.
-    ///
-    /// # Errors
-    /// As [`Target::all`].
-    pub fn all_on_own_cpus(
-        lineup: &Lineup,
-        launcher: &BrokerLauncher,
-        go_on: &dyn Fn() -> bool,
-    ) -> Result<Vec<Self>> {
-        Self::open_all(
-            lineup,
-            launcher,
-            Startup { cpus: &cpus::for_brokers(lineup), ..Startup::here(go_on) },
-        )
-    }
-
-    /// As [`Target::all_while`], but with the brokers on `hosts`. These end with `hosts`.
-    ///
-    /// # Errors
-    /// As [`Target::all`].
-    pub fn all_on_hosts(
-        lineup: &Lineup,
-        launcher: &BrokerLauncher,
-        hosts: &Hosts,
-        go_on: &dyn Fn() -> bool,
-    ) -> Result<Vec<Self>> {
-        Self::open_all(lineup, launcher, Startup { hosts: hosts.brokers(), ..Startup::here(go_on) })
-    }
-
-    /// As [`Target::all_on_hosts`] if `hosts` has any for brokers, or else as
-    /// [`Target::all_on_own_cpus`] or [`Target::all_while`]. Started brokers get the settings that
-    /// the events of `scenario` need.
-    ///
-    /// # Errors
-    /// As [`Target::all`].
-    pub fn all_for(
-        scenario: &Workload,
+    pub fn all(
+        scenario: &Scenario,
         lineup: &Lineup,
         launcher: &BrokerLauncher,
         hosts: &Hosts,
@@ -292,14 +244,6 @@ impl Target {
         let cpus =
             if has_own_cpus && hosts.is_empty() { cpus::for_brokers(lineup) } else { Vec::new() };
         let startup = Startup { go_on, cpus: &cpus, hosts, scenario, is_led_inside };
-        Self::open_all(lineup, launcher, startup)
-    }
-
-    fn open_all(
-        lineup: &Lineup,
-        launcher: &BrokerLauncher,
-        startup: Startup<'_>,
-    ) -> Result<Vec<Self>> {
         // A mistake in the last target is found before the first starts.
         let checked = lineup.targets.iter().map(|word| {
             let mut notices = Vec::new();
@@ -565,7 +509,3 @@ fn wait_for(nodes: &dyn Nodes, index: usize, go_on: GoOn<'_>) -> io::Result<()> 
     }
     Ok(())
 }
-
-/// The former name of [`BrokerLauncher`].
-#[deprecated(note = "renamed to `BrokerLauncher`")]
-pub type Workshop = BrokerLauncher;

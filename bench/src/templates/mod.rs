@@ -27,7 +27,7 @@ use self::{
     table::Table,
     template::Template,
 };
-use crate::{random::Random, scenario::Workload};
+use crate::{random::Random, scenario::Scenario};
 
 /// The least number of records that are made for a check.
 const CHECKED: usize = 100;
@@ -88,7 +88,7 @@ fn field(
 
 impl Templates {
     /// Reads the files and schemas of `load`, and checks that they give valid records.
-    pub fn load(load: &Workload, schemas: Option<&dyn Schemas>) -> Result<Self> {
+    pub fn load(load: &Scenario, schemas: Option<&dyn Schemas>) -> Result<Self> {
         let unique = load.match_places()?.map(|it| it.0);
         let Sources { key, value, headers, table } = Sources::read(load, unique.as_ref())?;
         let encoder = |flag: &str, subject: &str, message: &str| {

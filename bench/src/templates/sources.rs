@@ -6,7 +6,7 @@ use millrace_engine::text::{self, FileKind, escape_controls};
 use millrace_net::client::error::{ClientError, Result};
 
 use super::{Place, table::Table, template::columns};
-use crate::{scenario::Workload, settings::setting};
+use crate::{scenario::Scenario, settings::setting};
 
 /// The template of a key or a header that only carries the unique value.
 const UNIQUE: &str = "{{uuid}}";
@@ -62,7 +62,7 @@ pub struct Sources {
 
 impl Sources {
     /// Adds the key or the header that is to be `unique`, unless the load has its own.
-    pub fn read(load: &Workload, unique: Option<&Place>) -> Result<Self> {
+    pub fn read(load: &Scenario, unique: Option<&Place>) -> Result<Self> {
         let needs_key = unique == Some(&Place::Key) && load.key_schema.is_empty();
         let key = Source::of_flag("--key-template", &load.key_template)?;
         let key = key.or(needs_key.then(Source::unique));

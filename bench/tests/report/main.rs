@@ -12,7 +12,7 @@ use millrace_bench::{
 
 /// Leaves a page, and its result beside it, where it can be looked at.
 fn keep(name: &str, runs: &[RunResult]) -> String {
-    let page = report::html(runs);
+    let page = report::render_html(runs);
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
     fs::write(folder.join(format!("{name}.html")), &page).expect("target/tmp is there");
     fs::write(folder.join(format!("{name}.json")), runs[0].to_json()).expect("as the page");
@@ -74,7 +74,9 @@ fn an_invalid_target_is_named_and_makes_no_claim() {
     let claim = between(&page, "class=\"claim\"", "</p>");
     assert!(claim.contains("by steady") && !claim.contains("spiky"), "{claim}");
     assert!(page.contains("Invalid result:"));
-    assert!(report::summary(&run).contains("(INVALID: the requested rate was not sustained"));
+    assert!(
+        report::render_summary(&run).contains("(INVALID: the requested rate was not sustained")
+    );
 }
 
 #[test]
@@ -91,7 +93,7 @@ fn runs_of_one_scenario_stand_side_by_side_and_others_apart() {
 fn what_was_not_measured_is_empty_in_the_table() {
     let mut run = sample::run(8, &[sample::REMOTE]);
     run.targets[0].durability = "in memory, \"soon\" on disk".to_owned();
-    let table = report::csv(&[run]);
+    let table = report::render_csv(&[run]);
     let lines: Vec<&str> = table.lines().collect();
     assert_eq!(lines.len(), 2);
     assert!(lines[1].contains(",\"in memory, \"\"soon\"\" on disk\","), "{}", lines[1]);
@@ -106,7 +108,7 @@ fn what_was_not_measured_is_empty_in_the_table() {
 
 #[test]
 fn the_summary_is_one_line_of_plain_spaces() {
-    let line = report::summary(&sample::run(9, &[sample::STEADY, sample::SPIKY]));
+    let line = report::render_summary(&sample::run(9, &[sample::STEADY, sample::SPIKY]));
     assert!(line.starts_with("sample-data: steady 2,000 records/s, ack p50 3"), "{line}");
     assert!(!line.contains(['\n', '\u{a0}']), "{line}");
 }
@@ -122,7 +124,7 @@ fn the_partial_second_after_each_load_changes_no_chart() {
         target.seconds.extend(extra);
         target.seconds.extend_from_within(..);
         target.ack_heat_map.columns.extend_from_within(..);
-        report::html(&[run])
+        report::render_html(&[run])
     };
     let partial = Second { at_s: 1_000, acknowledged_records: 3, ..Second::default() };
     assert!(twice(Some(partial.clone())) == twice(None));
@@ -145,7 +147,7 @@ fn the_fsync_floor_is_drawn_and_compared_with_the_targets_that_fsync() {
     assert!(between(&page, "<g class=\"floor\"><path class=\"line\"", ">").contains('L'));
     assert_eq!(page.matches("p99 to fsync floor").count(), 1);
     assert!(between(&page, "p99 to fsync floor", "</dd>").ends_with("\u{d7} 1.5"));
-    let line = report::summary(&run);
+    let line = report::render_summary(&run);
     assert!(line.contains(", p99 at 1.5 times the fsync floor; spiky"), "{line}");
     assert!(between(&line, "; fsync floor p50", "p99.9").contains("p99 2 ms"), "{line}");
 }

@@ -3,7 +3,7 @@
 
 use std::{fs, process::Output, time::Duration};
 
-use millrace_bench::result::{Fit, Phase, Recommendation, RunFigures, TargetFigures};
+use millrace_bench::result::{Fit, Phase, Recommendation, RunResult, TargetResult};
 use millrace_tests::{
     broker::{Broker, Options, binary, fresh_folder, millrace},
     command::{finish, run},
@@ -19,21 +19,21 @@ const BRIEF: &str = "tune --quick --no-maximum --repetitions=1 --rate=20 --perce
 
 /// Runs `millrace bench`, and returns its result if it wrote one. Without `has_tools` it finds
 /// neither Java nor cargo.
-fn bench(line: &str, has_tools: bool) -> (Option<RunFigures>, Output) {
+fn bench(line: &str, has_tools: bool) -> (Option<RunResult>, Output) {
     let (folder, mut command) = (fresh_folder("advice"), millrace(binary()));
     command.arg("bench").args(line.split_whitespace()).arg("--out").arg(folder.path());
     if !has_tools {
         command.env("MILLRACE_BENCH_CACHE", folder.path()).env("PATH", folder.path());
     }
     let output = finish(command, "");
-    let result = RunFigures::read(folder.path()).ok();
+    let result = RunResult::read(folder.path()).ok();
     let mut files = fs::read_dir(folder.path()).expect("our own folder").flatten();
     let has_advice = files.any(|it| it.path().extension().is_some_and(|it| it == "properties"));
     assert!(result.is_some() || !has_advice);
     (result, output)
 }
 
-fn tuned(line: &str, has_tools: bool) -> (RunFigures, Recommendation) {
+fn tuned(line: &str, has_tools: bool) -> (RunResult, Recommendation) {
     let (result, output) = bench(line, has_tools);
     let result = result.filter(|it| it.valid).unwrap_or_else(|| panic!("{output:?}"));
     println!("{}", String::from_utf8_lossy(&output.stdout));
@@ -126,7 +126,7 @@ fn the_price_of_acks_has_three_replicas_and_equal_settings() {
         format!("{BRIEF} --partitions=1 --linger-ms=50 --batch-size=16k --confirm-duration=0");
     for target in ["", "--targets=millrace-3+default.replication.factor=1+min.insync.replicas=1"] {
         let (result, _) = tuned(&format!("{line} {target}"), false);
-        let seen = |it: &TargetFigures| {
+        let seen = |it: &TargetResult| {
             let own = ["acks", "linger.ms", "enable.idempotence"].map(|name| &*it.client[name]);
             format!("{} {}", own.join(" "), it.topic["replication.factor"])
         };
@@ -148,7 +148,7 @@ fn the_default_target_keeps_its_released_name_in_files_and_replays() {
         command.current_dir(folder.path()).arg("bench").args(line.split(' ')).args(["--out", out]);
         let (output, out) = (finish(command, ""), folder.path().join(out));
         assert!(out.join("millrace-acks-all.properties").exists(), "{output:?}");
-        let result = RunFigures::read(&out).expect("a result");
+        let result = RunResult::read(&out).expect("a result");
         assert_eq!(result.targets[0].topic["replication.factor"], "3");
     }
 }
@@ -160,7 +160,7 @@ fn held(
     load: &str,
     limit_ms: u32,
     flags: &str,
-) -> (Recommendation, Option<TargetFigures>) {
+) -> (Recommendation, Option<TargetResult>) {
     let load = format!("{load} --durability=written --consumers=0 --payload=random");
     let line = format!(
         "tune --quick --no-maximum --acks=all --compression-type=none --max-latency-ms={limit_ms} \

@@ -2,7 +2,7 @@
 
 use std::{net::TcpListener, process::Output, sync::Arc};
 
-use millrace_bench::result::{Delivery, RunFigures, TargetFigures};
+use millrace_bench::result::{Delivery, RunResult, TargetResult};
 use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
     command::{done, run},
@@ -15,16 +15,16 @@ use crate::benchmark::bench_workloads::Bench;
 const LIMIT_BYTES: u64 = 960_000;
 
 /// Runs `capacity` until it has written [`LIMIT_BYTES`].
-fn capacity(flags: &str, out: &str) -> (RunFigures, Output) {
+fn capacity(flags: &str, out: &str) -> (RunResult, Output) {
     let line = format!(
         "bench run capacity --warmup=0 --duration=10m --repetitions=1 --write-limit={LIMIT_BYTES} \
          {flags} --out"
     );
     let output = run(&Vec::from_iter(line.split_whitespace().chain([out])), "");
-    (RunFigures::read(out.as_ref()).unwrap_or_else(|it| panic!("{it}: {output:?}")), output)
+    (RunResult::read(out.as_ref()).unwrap_or_else(|it| panic!("{it}: {output:?}")), output)
 }
 
-fn assert_all_delivered(target: &TargetFigures, record_bytes: u64, subscriptions: u64) {
+fn assert_all_delivered(target: &TargetResult, record_bytes: u64, subscriptions: u64) {
     let (sent, delivered_bytes) = (LIMIT_BYTES / record_bytes, LIMIT_BYTES * subscriptions);
     let all = Delivery { sent, acknowledged: sent, delivered_bytes, ..Delivery::default() };
     assert_eq!((target.delivery, &target.invalid_reason), (all, &None), "{}", target.name);
@@ -104,7 +104,7 @@ fn three_hundred_producers_finish_on_time_and_only_kafka_is_preheated() {
                 --preheat-limit=5 --out";
     let output = run(&Vec::from_iter(line.split(' ').chain(out.path().to_str())), "");
     assert!(output.status.success(), "{output:?}");
-    let result = RunFigures::read(out.path()).expect("a result");
+    let result = RunResult::read(out.path()).expect("a result");
     assert!(result.targets.iter().all(|it| it.seconds.len() < 10), "{output:?}");
     let [preheat] = &result.preheats[..] else { panic!("{:?}", result.preheats) };
     assert_eq!(

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_bench::result::{RunFigures, TargetFigures};
+use millrace_bench::result::{RunResult, TargetResult};
 use millrace_net::client::{config::ProducerConfig, producer::DirectProducer};
 use millrace_tests::command::done;
 
@@ -37,13 +37,13 @@ fn assert_throttled(bench: &Bench, flags: &str) {
     assert!(bench.text("out/summary.md").contains("throttled by a quota"));
 }
 
-fn measure(bench: &Bench, flags: &str) -> TargetFigures {
+fn measure(bench: &Bench, flags: &str) -> TargetResult {
     let line = format!(
         "run -b {} --warmup=0 --preheat=0 --consumers=0 --durability=written {flags}",
         bench.broker.bootstrap()
     );
     bench.command("out", &words(&line));
-    RunFigures::read(bench.path("out").as_ref()).expect("a result").targets.remove(0)
+    RunResult::read(bench.path("out").as_ref()).expect("a result").targets.remove(0)
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::{
     process::{Child, Stdio},
 };
 
-use millrace_bench::result::{EventFigures, EventStatus, RunFigures};
+use millrace_bench::result::{EventFigures, EventStatus, RunResult};
 use millrace_net::client::{
     admin::{Admin, OffsetSpec},
     config::ClientConfig,
@@ -65,7 +65,7 @@ fn run_with_until(flags: &str, signal: Signal, servers: &str, events: &str, out:
 }
 
 fn events(out: &Path) -> Vec<EventFigures> {
-    RunFigures::read(out).expect("a result").targets.remove(0).events.split_off(1)
+    RunResult::read(out).expect("a result").targets.remove(0).events.split_off(1)
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn a_deployment_replaces_each_consumer_and_the_report_shows_the_latency_to_them(
     let (broker, out) = (Broker::start(options), fresh_folder("bench"));
     let flags = "--consumers=2 --consumer-property heartbeat.interval.ms=100";
     run_with_until(flags, Signal::Interrupt, &broker.bootstrap(), "deployment at 1s", out.path());
-    let target = RunFigures::read(out.path()).expect("a result").targets.remove(0);
+    let target = RunResult::read(out.path()).expect("a result").targets.remove(0);
     let event = &target.events[1];
     assert_eq!((event.status, event.amount), (EventStatus::Done, Some(2)), "{event:?}");
     assert!(event.end_to_end_max_us.is_some() && target.delivery.lost == 0, "{event:?}");
@@ -115,7 +115,7 @@ fn a_starved_event_fails_and_the_next_ones_still_run() {
     let expected = [EventStatus::Failed, EventStatus::Skipped, EventStatus::Done];
     assert_eq!([0, 1, 2].map(|at| events[at].status), expected, "{events:?}");
     assert!(events[1].outcome.contains("log.retention.check.interval.ms is 300 s"), "{events:?}");
-    assert!(!RunFigures::read(out.path()).expect("a result").valid);
+    assert!(!RunResult::read(out.path()).expect("a result").valid);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::{fs, process::Stdio};
 
 use millrace_bench::{
     accounting::process::{Usage, tree},
-    result::{FaultKind, RunFigures, RunResult},
+    result::{FaultKind, RunResult},
 };
 use millrace_tests::{
     broker::{binary, fresh_folder, millrace},
@@ -45,7 +45,7 @@ fn three_nodes_keep_every_record_through_a_pause_a_kill_and_a_rolling_restart() 
     let delivery = target.delivery;
     assert_eq!((delivery.sent, delivery.acknowledged), (1_600, 1_600));
     assert_eq!((delivery.lost, delivery.duplicated, delivery.reordered), (0, 0, 0));
-    assert_eq!(RunFigures::read(out.path()).expect("a result").targets[0].unread_records, 0);
+    assert_eq!(RunResult::read(out.path()).expect("a result").targets[0].unread_records, 0);
     assert_eq!(target.faults.iter().map(|it| it.delivery.acknowledged).sum::<u64>(), 1_600);
     // The total includes every second, although each node's process was replaced.
     let by_second: f64 = target.seconds.iter().filter_map(|it| it.broker_cpu_cores).sum();
@@ -72,7 +72,7 @@ fn a_hand_back_of_leadership_has_its_own_gap() {
     let output = run(&[&bench[..], &load].concat(), "");
     let result = RunResult::read(out.path()).unwrap_or_else(|it| panic!("{it}: {output:?}"));
     let (target, kill) = (&result.targets[0], &result.targets[0].faults[0]);
-    let us = target.hand_back_gap_us(0).unwrap_or_else(|| panic!("no hand-back gap: {kill:?}"));
+    let us = kill.hand_back_gap_us.unwrap_or_else(|| panic!("no hand-back gap: {kill:?}"));
     let gap = kill.longest_gap.expect("records waited");
     assert!(gap.from_s < kill.recovered_s.expect("the node recovered"), "{kill:?}");
     assert!(String::from_utf8_lossy(&output.stdout).contains(" at the hand-back\n"), "{output:?}");

@@ -20,11 +20,13 @@ fn with_file<T>(name: &str, bytes: impl AsRef<[u8]>, read: impl FnOnce(&str) -> 
 }
 
 fn inputs(name: &str, bytes: impl AsRef<[u8]>) -> Result<Inputs, String> {
-    with_file(name, bytes, |path| Inputs::read(&[path], None).map_err(|it| it.to_string()))
+    with_file(name, bytes, |path| {
+        Inputs::read(&[path], None, &Default::default(), None).map_err(|it| it.to_string())
+    })
 }
 
 fn scenario(name: &str, bytes: impl AsRef<[u8]>) -> Result<Scenario, String> {
-    inputs(name, bytes).map(|it| it.scenario().clone())
+    inputs(name, bytes).map(|it| it.scenario)
 }
 
 fn trace(name: &str, bytes: impl AsRef<[u8]>) -> Result<Vec<Duration>, String> {
@@ -187,7 +189,7 @@ fn workload(
          testDurationMinutes: 5\n{rest}"
     );
     let inputs = inputs("workload.yaml", &text).expect(&text);
-    inputs.scenario().validate().expect(&text);
+    inputs.scenario.validate().expect(&text);
     inputs
 }
 
@@ -205,30 +207,30 @@ fn clients_of_a_workload_count_per_topic_until_there_are_too_many() {
         ([1_000_000, 1, 4, 1, 4], 1_000, 1_000, true),
     ] {
         let inputs = workload(counts, "producerRate: 10000000");
-        let load = inputs.scenario();
+        let load = &inputs.scenario;
         assert_eq!(
             (load.topics, load.producers, load.consumers),
             (counts[0], producers, consumers)
         );
         assert_eq!((load.mode, load.rate, load.duration_s), (Mode::Paced, 1e7, 300));
-        assert_eq!(inputs.notices().concat().contains("share 1000 producers"), is_shared);
+        assert_eq!(inputs.notices.concat().contains("share 1000 producers"), is_shared);
     }
 }
 
 #[test]
 fn a_rate_of_zero_is_searched_and_a_backlog_delays_the_consumers() {
-    assert_eq!(workload([1, 16, 1, 1, 1], "producerRate: 0").scenario().mode, Mode::Sustainable);
+    assert_eq!(workload([1, 16, 1, 1, 1], "producerRate: 0").scenario.mode, Mode::Sustainable);
     // Two subscriptions fall behind by 2 MiB each second, so 100 GiB take 51,200 s.
     let inputs = workload([1, 16, 1, 2, 1], "producerRate: 1_024\nconsumerBacklogSizeGB: 100");
-    let load = inputs.scenario();
+    let load = &inputs.scenario;
     assert_eq!((load.warmup_s, load.consumer_delay_s, load.duration_s), (60, 51_260, 51_500));
-    assert!(inputs.notices().concat().contains("--consumer-delay 51260"));
+    assert!(inputs.notices.concat().contains("--consumer-delay 51260"));
 }
 
 #[test]
 fn keys_that_change_no_load_are_named_and_ignored() {
     let plain = workload([1, 2, 1, 1, 1], "producerRate: 300\nkeyDistributor: \"NO_KEY\"");
-    assert!(plain.notices().is_empty());
+    assert!(plain.notices.is_empty());
     for (rest, named) in [
         ("payloadFile: \"payload/1k.data\"", "ignoring payloadFile"),
         ("randomizedPayloadPoolSize: 1000", "no load: randomizedPayloadPoolSize"),
@@ -236,8 +238,8 @@ fn keys_that_change_no_load_are_named_and_ignored() {
         ("vendor:\n  topics: [7]\n  more: {producerRate: 1}", "no load: vendor"),
     ] {
         let inputs = workload([1, 2, 1, 1, 1], &format!("{rest}\nproducerRate: 300"));
-        assert_eq!(inputs.scenario(), plain.scenario());
-        assert!(matches!(inputs.notices(), [line] if line.contains(named)), "{inputs:?}");
+        assert_eq!(inputs.scenario, plain.scenario);
+        assert!(matches!(&inputs.notices[..], [line] if line.contains(named)), "{inputs:?}");
     }
 }
 
@@ -258,8 +260,11 @@ fn a_driver_file_gives_the_address_and_the_settings_of_topics_and_clients() {
         consumer_property: list(&["request.timeout.ms=8", "fetch.min.bytes=7"]),
         ..Scenario::default()
     };
-    assert_eq!((inputs.scenario(), inputs.bootstrap_servers()), (&expected, Some("a:1,b:2")));
-    assert!(inputs.notices().concat().contains("lacks: send.buffer.bytes;"), "{inputs:?}");
+    assert_eq!(
+        (&inputs.scenario, inputs.bootstrap_servers.as_deref()),
+        (&expected, Some("a:1,b:2"))
+    );
+    assert!(inputs.notices.concat().contains("lacks: send.buffer.bytes;"), "{inputs:?}");
 }
 
 #[test]
@@ -302,10 +307,10 @@ fn a_value_of_the_wrong_kind_is_explained_in_plain_words() {
 fn a_size_distribution_becomes_the_midpoints_of_its_ranges() {
     let text =
         "messageSizeDistribution:\n  \"0-8\": 1\n  256-1KB: 70\n  1kb-1MB: 0\n  1KB-3KB: 29\n";
-    let load = inputs("sizes.yaml", text).expect("a workload").workload().clone();
+    let load = inputs("sizes.yaml", text).expect("a workload").scenario;
     assert_eq!((&*load.record_sizes, load.record_size_bytes), ("16:1,640:70,2048:29", 1_042));
     let counts = inputs("counts.yaml", "messageSizeDistribution: {0-64: 9000000, 64-128: 4500}");
-    assert_eq!(counts.expect("a workload").workload().record_sizes, "32:10000,96:5");
+    assert_eq!(counts.expect("a workload").scenario.record_sizes, "32:10000,96:5");
 }
 
 #[test]
@@ -331,13 +336,15 @@ fn a_key_or_rate_that_would_change_the_load_unnoticed_is_refused() {
 fn the_lines_of_a_key_in_a_driver_file_are_not_shown() {
     let text = "commonConfig: |\n  ssl.keystore.key=-----BEGIN KEY-----\n  MIIhunter2\n  \
                 hunter2Ag==\n  -----END KEY-----\n";
-    let notices = inputs("driver.yaml", text).expect("a driver file").notices().concat();
+    let notices = inputs("driver.yaml", text).expect("a driver file").notices.concat();
     assert!(
         notices.contains("a line without a value") && !notices.contains("hunter2"),
         "{notices}"
     );
     let refusal = with_file("driver.yaml", text, |path| {
-        with_file("java.toml", "driver = \"java\"", |java| Inputs::read(&[java, path], None))
+        with_file("java.toml", "driver = \"java\"", |java| {
+            Inputs::read(&[java, path], None, &Default::default(), None)
+        })
     });
     let refusal = refusal.expect_err("the lines would be stored").to_string();
     assert!(refusal.contains("line 2 has no value") && !refusal.contains("hunter2"), "{refusal}");
@@ -348,7 +355,7 @@ fn a_driver_file_secures_producers_and_consumers() {
     for key in ["commonConfig", "producerConfig", "consumerConfig"] {
         let text = format!("driverClass: KafkaBenchmarkDriver\n{key}: security.protocol=SSL\n");
         let read = inputs("driver.yaml", &text).expect("a driver file");
-        assert!(read.scenario().producer_security().is_secured(), "{key}");
-        assert!(read.scenario().consumer_security().is_secured(), "{key}");
+        assert!(read.scenario.producer_security().is_secured(), "{key}");
+        assert!(read.scenario.consumer_security().is_secured(), "{key}");
     }
 }

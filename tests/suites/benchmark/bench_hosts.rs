@@ -10,7 +10,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use millrace_bench::result::RunFigures;
+use millrace_bench::result::RunResult;
 use millrace_tests::{
     broker::{Broker, Options, binary, fresh_folder, millrace},
     cluster::{Cluster, eventually},
@@ -39,8 +39,8 @@ fn errors(folder: &Path, arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-fn result(folder: &Path, errors: &str) -> RunFigures {
-    RunFigures::read(&folder.join("out")).unwrap_or_else(|cause| panic!("{cause}: {errors}"))
+fn result(folder: &Path, errors: &str) -> RunResult {
+    RunResult::read(&folder.join("out")).unwrap_or_else(|cause| panic!("{cause}: {errors}"))
 }
 
 fn files(folder: &Path) -> usize {
@@ -158,7 +158,7 @@ fn a_leader_injects_faults_and_a_late_recovery_does_not_count_for_the_cpu_figure
     fs::set_permissions(&slow, fs::Permissions::from_mode(0o755)).expect("our own file");
     let flags = ["--worker-hosts=b,c", "--faults=kill 1 at 900ms for 50ms", "--broker-binary=slow"];
     let said = run_a_trace(folder, &flags);
-    let RunFigures { targets, manifest, .. } = result(folder, &said);
+    let RunResult { targets, manifest, .. } = result(folder, &said);
     assert_eq!((targets[0].delivery.acknowledged, targets[0].faults.len()), (3, 1), "{said}");
     assert_eq!((&*manifest.host["led_from"], manifest.clocks.len()), ("b", 2));
     assert!(targets[0].hosts[0].measured_s < 2.0, "{:?}", targets[0].hosts);

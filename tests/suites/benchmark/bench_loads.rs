@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs};
 
-use millrace_bench::result::{RunFigures, TargetFigures};
+use millrace_bench::result::{RunResult, TargetResult};
 use millrace_net::client::{
     admin::{Admin, NewTopic},
     config::ClientConfig,
@@ -15,9 +15,9 @@ use millrace_tests::{
 use crate::benchmark::bench_workloads::{Bench, assert_delivered};
 
 /// Runs a load of one second, and returns its only target.
-fn load(bench: &Bench, flags: &str) -> TargetFigures {
+fn load(bench: &Bench, flags: &str) -> TargetResult {
     bench.run(&flags.split(' ').collect::<Vec<_>>());
-    let mut result = RunFigures::read(bench.path("out").as_ref()).expect("a result");
+    let mut result = RunResult::read(bench.path("out").as_ref()).expect("a result");
     let target = result.targets.remove(0);
     let delivery = target.delivery;
     let faults = [delivery.lost, delivery.duplicated, delivery.reordered, delivery.failed];
@@ -246,6 +246,6 @@ fn records_that_a_stalled_consumer_has_not_read_are_not_lost() {
         scope.spawn(|| eventually("ten records", || admin.delete_records("t", 0, 10).ok()));
         bench.run(&flags.split(' ').collect::<Vec<_>>());
     });
-    let target = RunFigures::read(bench.path("out").as_ref()).expect("a result").targets.remove(0);
+    let target = RunResult::read(bench.path("out").as_ref()).expect("a result").targets.remove(0);
     assert_eq!((target.valid, target.delivery.lost, target.unread_records), (false, 10, 40));
 }

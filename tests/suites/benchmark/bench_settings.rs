@@ -5,7 +5,7 @@ use std::{
     process::{Output, Stdio},
 };
 
-use millrace_bench::result::{Fit, Phase, RunFigures};
+use millrace_bench::result::{Fit, Phase, RunResult};
 use millrace_tests::{
     broker::{binary, fresh_folder, millrace},
     command::{done, failed, run},
@@ -15,10 +15,10 @@ use millrace_tests::{
 use crate::benchmark::bench_workloads::Bench;
 
 /// Runs `millrace bench` on the broker, with any exit code.
-fn bench_on(bench: &Bench, flags: &str) -> (RunFigures, Output) {
+fn bench_on(bench: &Bench, flags: &str) -> (RunResult, Output) {
     let line = format!("bench {flags} -b {} --out {}", bench.broker.bootstrap(), bench.path("out"));
     let output = run(&line.split(' ').collect::<Vec<_>>(), "");
-    let result = RunFigures::read(bench.path("out").as_ref());
+    let result = RunResult::read(bench.path("out").as_ref());
     (result.unwrap_or_else(|it| panic!("{it}: {output:?}")), output)
 }
 
@@ -56,7 +56,7 @@ fn varied_client_and_topic_settings_win_and_get_columns() {
         csv.contains(",all,0,16384,none,false,9,") && csv.contains(",all,7,16384,none,false,9,"),
         "{csv}"
     );
-    let result = RunFigures::read(bench.path("out").as_ref()).expect("a result");
+    let result = RunResult::read(bench.path("out").as_ref()).expect("a result");
     assert!(result.targets.iter().all(|it| it.topic["flush.messages"] == "9" && it.host.is_some()));
 }
 
@@ -199,7 +199,7 @@ fn assert_partial_result(driver: &str) {
     assert!(kernel::signal(load.id(), Signal::Terminate));
     assert!(lines.any(|it| it.contains("the result has the measured part")));
     assert_eq!(load.wait().expect("our own child").code(), Some(1));
-    let result = RunFigures::read(bench.path("out").as_ref()).expect("a partial result");
+    let result = RunResult::read(bench.path("out").as_ref()).expect("a partial result");
     let target = &result.targets[0];
     assert!(result.cut_short.is_some() && target.delivery.sent > 0 && target.delivery.lost == 0);
     assert!(target.throughput_records_per_s > 1.0, "it is not the rate over ten minutes");

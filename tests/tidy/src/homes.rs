@@ -229,7 +229,6 @@ const CLAP: &[&str] = &[
     "bench/src/arrivals.rs",
     "bench/src/hosts/options.rs",
     "bench/src/load/mod.rs",
-    "bench/src/released/scenario.rs",
     "bench/src/result/plan.rs",
     "bench/src/round_trip.rs",
     "bench/src/scenario/",

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use millrace_bench::{compare::Comparison, result::RunFigures};
+use millrace_bench::{compare::Comparison, result::RunResult};
 use millrace_engine::text::escape_controls;
 
 use crate::{
@@ -58,7 +58,7 @@ impl Compare {
             return Err("--threshold must be a percentage of 0 or more".to_owned());
         }
         let read = |path: &Path| {
-            let mut result = RunFigures::read(path)?;
+            let mut result = RunResult::read(path)?;
             result.hide_secrets();
             Ok::<_, String>(result)
         };

@@ -4,7 +4,7 @@
 use std::io::{self, IsTerminal};
 
 use clap::Args;
-use millrace_bench::{preflight::Preflight, scenario::Workload};
+use millrace_bench::{preflight::Preflight, scenario::Scenario};
 use millrace_engine::{notice, text::escape_controls};
 
 use crate::{
@@ -64,7 +64,7 @@ impl Consent {
     }
 
     /// Asks how many producers share the load of a payload topic, or else returns a notice.
-    pub fn ask_for_producers(self, scenario: &mut Workload, ids: usize) -> Outcome<Option<String>> {
+    pub fn ask_for_producers(self, scenario: &mut Scenario, ids: usize) -> Outcome<Option<String>> {
         let hint = format!("its newest records have {ids} producer IDs");
         if !self.may_ask() {
             return Ok(Some(format!(

@@ -158,7 +158,7 @@ impl Single {
         if !self.prepare()? {
             return Ok(());
         }
-        let report = self.load.run_with(self.options, progress)?;
+        let report = self.load.run(self.options, progress)?;
         let text =
             if self.as_kafka { report.as_kafka(!self.hide_header) } else { report.to_string() };
         let mut output = Output::new();

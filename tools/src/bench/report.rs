@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::{Args, ValueEnum};
-use millrace_bench::{report, result::RunFigures};
+use millrace_bench::{report, result::RunResult};
 
 use crate::{
     failure::{Failure, Outcome},
@@ -47,7 +47,7 @@ impl Report {
     pub fn run(&self) -> Outcome {
         let mut runs = self.results.iter().map(|it| read(it)).collect::<Outcome<Vec<_>>>()?;
         // Version 0.1.0 stored them.
-        runs.iter_mut().for_each(RunFigures::hide_secrets);
+        runs.iter_mut().for_each(RunResult::hide_secrets);
         let text = match self.format {
             Format::Html => report::render_html(&runs),
             Format::Csv => report::render_csv(&runs),
@@ -68,7 +68,7 @@ impl Report {
         output.flush()
     }
 
-    fn write_charts(&self, runs: &[RunFigures]) -> Outcome {
+    fn write_charts(&self, runs: &[RunResult]) -> Outcome {
         let folder =
             self.out.as_ref().ok_or_else(|| Failure::line("--format svg needs --out DIR"))?;
         let write = |(name, file): (String, String)| fs::write(folder.join(name), file);
@@ -79,6 +79,6 @@ impl Report {
 }
 
 /// Reads the result in this file, or in this folder.
-pub fn read(path: &Path) -> Outcome<RunFigures> {
-    RunFigures::read(path).map_err(Failure::Line)
+pub fn read(path: &Path) -> Outcome<RunResult> {
+    RunResult::read(path).map_err(Failure::Line)
 }

@@ -22,12 +22,12 @@ use millrace_bench::{
     cleanup::Cleaner,
     hosts::{HostOptions, Hosts},
     report,
-    result::{Goal, Lineup, PRODUCT, Question, RunFigures},
+    result::{Goal, Lineup, PRODUCT, Question, RunResult},
     run::{
         Campaign, FloorWriter, PlannedLoads, Progress, Recorded, Runner, Samples, build_drivers,
         check_search, plan_tuning,
     },
-    scenario::{self, Driver, Effort, Inputs, Overrides, Workload},
+    scenario::{self, Driver, Effort, Inputs, Overrides, Scenario, Tuning},
     target::{BrokerLauncher, Target},
 };
 use millrace_engine::{notice, text::escape_controls};
@@ -178,7 +178,7 @@ struct Setup {
 }
 
 fn after_help() -> String {
-    let known = scenario::names().filter_map(|name| Workload::find(name).ok());
+    let known = scenario::names().filter_map(|name| Scenario::find(name).ok());
     let lines: String = known.map(|it| format!("  {:18}{}\n", it.name, it.description)).collect();
     format!(
         "Scenarios:\n{lines}\nExit code 3 means that the run is invalid: the requested rate \
@@ -205,7 +205,7 @@ impl Limited {
         self.run.setup.measure(&scenario, Purpose::Measure, notices)
     }
 
-    fn scenario(&mut self) -> Outcome<(Workload, Vec<String>)> {
+    fn scenario(&mut self) -> Outcome<(Scenario, Vec<String>)> {
         let (mut scenario, notices) = self.run.scenario(None)?;
         let figure = if scenario.reply_topic.is_empty() { "p" } else { "reply.p" };
         let limit = |ms| format!("{figure}{}={ms}ms", self.percentile);
@@ -218,7 +218,8 @@ impl Tune {
     /// Explores.
     pub fn run(mut self) -> Outcome {
         let effort = if self.quick { Effort::Quick } else { Effort::Full };
-        let tuning = (self.question.max_latency_ms, effort, self.producer_config.as_deref());
+        let present = self.producer_config.as_deref();
+        let tuning = Tuning { max_latency_ms: self.question.max_latency_ms, effort, present };
         let (scenario, notices) = self.run.scenario(Some(tuning))?;
         if !self.run.setup.names_a_target() {
             let target = if scenario.replication_factor == 1 { "millrace" } else { "millrace-3" };
@@ -240,30 +241,21 @@ impl Tune {
 impl Run {
     /// Reads the files, and takes the driver file's address unless a flag names a target. Also
     /// returns the notices about conflicting settings.
-    fn scenario(
-        &mut self,
-        tuning: Option<(f64, Effort, Option<&Path>)>,
-    ) -> Outcome<(Workload, Vec<String>)> {
+    fn scenario(&mut self, tuning: Option<Tuning<'_>>) -> Outcome<(Scenario, Vec<String>)> {
         let words = [&self.scenario, &self.driver_yaml, &self.driver_file];
         let words: Vec<&str> = words.into_iter().filter_map(Option::as_deref).collect();
         let security = self.setup.read_command_config()?;
-        let flags = &self.setup.overrides;
-        let inputs = match tuning {
-            Some((limit_ms, effort, present)) => {
-                Inputs::read_for_tuning_from(&words, flags, &security, (limit_ms, effort), present)?
-            }
-            None => Inputs::read_secured(&words, Some(flags), &security)?,
-        };
-        for line in inputs.notices() {
+        let inputs = Inputs::read(&words, Some(&self.setup.overrides), &security, tuning)?;
+        for line in &inputs.notices {
             notice!("millrace: {line}");
         }
         if !self.setup.names_a_target() {
-            self.setup.lineup.bootstrap_server = inputs.bootstrap_servers().map(str::to_owned);
+            self.setup.lineup.bootstrap_server = inputs.bootstrap_servers;
         }
         if !self.setup.names_a_target() {
             self.setup.lineup.targets.extend(self.setup.hosts.default_target().map(str::to_owned));
         }
-        Ok((inputs.workload().clone(), inputs.conflicts().to_vec()))
+        Ok((inputs.scenario, inputs.conflicts))
     }
 }
 
@@ -292,11 +284,11 @@ impl Setup {
     /// Reads the payload files or the payload topic, and returns the load that follows from them.
     fn sample(
         &self,
-        scenario: &Workload,
+        scenario: &Scenario,
         notices: &mut Vec<String>,
-    ) -> Outcome<(Workload, Samples)> {
+    ) -> Outcome<(Scenario, Samples)> {
         let schemas = self.endpoints.schemas(scenario, &self.lineup, self.command_config.path())?;
-        let mut samples = Samples::of_files_and_schemas(scenario, schemas)?;
+        let mut samples = Samples::of_files(scenario, schemas)?;
         if self.consent.dry_run {
             application::preview(scenario, &mut samples)?;
         }
@@ -317,7 +309,7 @@ impl Setup {
     /// Checks the targets and states the volume. Returns the hosts, if the loads are to run.
     fn prepare(
         &self,
-        (scenario, purpose): (&Workload, Purpose),
+        (scenario, purpose): (&Scenario, Purpose),
         samples: &Samples,
         campaign: &Campaign,
         interruption: &Interruption,
@@ -345,7 +337,7 @@ impl Setup {
         if self.broker_pid.is_some() || self.endpoints.has_listener() {
             hosts.lead_here();
         }
-        let found = loads.check_from(&mut hosts, &self.lineup, samples, campaign);
+        let found = loads.check(&mut hosts, &self.lineup, samples, campaign);
         if !self.consent.obtain(&found.inspect_err(|_| tell(hosts.notices()))?)? {
             return Ok(None);
         }
@@ -354,7 +346,7 @@ impl Setup {
 
     fn measure(
         &mut self,
-        scenario: &Workload,
+        scenario: &Scenario,
         purpose: Purpose,
         mut notices: Vec<String>,
     ) -> Outcome {
@@ -397,7 +389,7 @@ impl Setup {
         self.print(&written?.0)
     }
 
-    fn check_own_records(&self, scenario: &Workload, purpose: Purpose) -> Outcome {
+    fn check_own_records(&self, scenario: &Scenario, purpose: Purpose) -> Outcome {
         let conflict = match purpose {
             _ if !scenario.has_own_records() => return Ok(()),
             _ if self.hosts.has_workers() || !self.lineup.workers.is_empty() => "workers",
@@ -410,7 +402,7 @@ impl Setup {
         )))
     }
 
-    fn campaign(&self, scenario: &Workload) -> Outcome<Campaign> {
+    fn campaign(&self, scenario: &Scenario) -> Outcome<Campaign> {
         let binary = self.broker_binary.as_deref().unwrap_or("".as_ref()).display();
         let cpus = if self.cpus == Cpus::Auto { "auto" } else { "shared" };
         let hosts = format!("{}\n--broker-binary={binary}\n--cpus={cpus}", self.hosts.describe());
@@ -447,7 +439,7 @@ impl Setup {
     /// Returns the result, and whether it has all loads.
     fn loads(
         &self,
-        (scenario, purpose): (&Workload, Purpose),
+        (scenario, purpose): (&Scenario, Purpose),
         samples: Samples,
         campaign: &mut Campaign,
         (hosts, go_on): (Hosts, &dyn Fn() -> bool),
@@ -471,7 +463,7 @@ impl Setup {
         }
         let has_own_cpus = self.cpus == Cpus::Auto;
         let mut targets =
-            Target::all_for(scenario, &self.lineup, &launcher, &hosts, has_own_cpus, go_on)?;
+            Target::all(scenario, &self.lineup, &launcher, &hosts, has_own_cpus, go_on)?;
         if self.has_default_name {
             DEFAULT_NAME.clone_into(&mut targets[0].name);
         }
@@ -504,7 +496,7 @@ impl Purpose {
         if let Self::Explore(question) = self { Some(question) } else { None }
     }
 
-    fn pursue(self, mut runner: Runner<'_>, scenario: &Workload) -> Outcome<(Recorded, bool)> {
+    fn pursue(self, mut runner: Runner<'_>, scenario: &Scenario) -> Outcome<(Recorded, bool)> {
         let found = match self {
             Self::Measure => runner.execute(scenario),
             Self::Search(goal) => runner.search_knee(scenario, goal),
@@ -517,8 +509,8 @@ impl Purpose {
 }
 
 /// States how many `loads` of a `length` are left after the `finished` ones.
-fn announce((loads, length): (u32, Duration), finished: &[Workload]) {
-    let left = length.saturating_sub(finished.iter().map(Workload::end).sum());
+fn announce((loads, length): (u32, Duration), finished: &[Scenario]) {
+    let left = length.saturating_sub(finished.iter().map(Scenario::end).sum());
     notice!(
         "millrace: about {} loads on each target, in about {:.1} minutes",
         (loads as usize).saturating_sub(finished.len()),
@@ -533,7 +525,7 @@ fn tell(notices: &[String]) {
 }
 
 /// The exit code of a result. A sweep that a signal stopped is invalid, because it lacks points.
-fn verdict(result: &RunFigures) -> Outcome {
+fn verdict(result: &RunResult) -> Outcome {
     let is_sweep = result.targets.iter().any(|it| it.point.is_some());
     if let Some(cut) = result.cut_short.as_ref().filter(|_| result.valid || !is_sweep) {
         return Err(Failure::line(format!("interrupted: {cut}; the result has the measured part")));

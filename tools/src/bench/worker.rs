@@ -3,7 +3,7 @@
 use std::{net::TcpListener, path::PathBuf};
 
 use clap::Args;
-use millrace_bench::run::{serve_secured, serve_stdio};
+use millrace_bench::run::{serve, serve_stdio};
 use millrace_engine::text::{self, FileKind};
 
 use super::command_config::CommandConfig;
@@ -69,7 +69,7 @@ impl Worker {
         let mut output = Output::new();
         output.line(&format!("a worker listens on {address}"))?;
         output.flush()?;
-        serve_secured(&listener, &secret, &security);
+        serve(&listener, &secret, &security);
         Ok(())
     }
 }

@@ -10,8 +10,8 @@ use super::{
     units::{self, count},
 };
 use crate::{
-    result::{RateFigures, RunFigures, TargetFigures},
-    scenario::Workload,
+    result::{RateFigures, RunResult, TargetResult},
+    scenario::Scenario,
 };
 
 /// The rates of one target. The points of a sweep that differ only in their rate are one series.
@@ -94,9 +94,9 @@ pub fn sentences(views: &[TargetView<'_>]) -> Vec<String> {
 }
 
 /// The topics or the group that `run` measured, if it had an application.
-pub fn title(run: &RunFigures) -> Option<String> {
-    let load = Workload::parse("", &run.manifest.scenario_toml).ok();
-    let load = load.filter(Workload::has_application)?;
+pub fn title(run: &RunResult) -> Option<String> {
+    let load = Scenario::parse("", &run.manifest.scenario_toml).ok();
+    let load = load.filter(Scenario::has_application)?;
     Some(match load.reply_topic.as_str() {
         "" => format!("The lag of {} under a load on {}", load.watch_group, load.topic),
         replies => format!("From {} to {}", load.topic, replies.replace(',', " and ")),
@@ -109,7 +109,7 @@ pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
 }
 
 /// The application's figures for a terminal, each after a comma.
-pub fn phrase(target: &TargetFigures) -> String {
+pub fn phrase(target: &TargetResult) -> String {
     let mut text = String::new();
     if let Some(latency) = &target.reply_latency_us {
         let [p50, p99, max] = [latency.p50, latency.p99, latency.max].map(duration);
@@ -127,7 +127,7 @@ pub fn phrase(target: &TargetFigures) -> String {
 }
 
 /// The large figure of a target's card, what it means, and the other figures.
-pub fn card(target: &TargetFigures) -> (String, String, Vec<(&'static str, String)>) {
+pub fn card(target: &TargetResult) -> (String, String, Vec<(&'static str, String)>) {
     let mut facts = vec![("records/s", rate(target.throughput_records_per_s))];
     let lag = ("greatest lag in records", count(target.lag_max_records));
     let ack = ("p99 ack", duration(target.ack_latency_us.p99));

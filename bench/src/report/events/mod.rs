@@ -13,7 +13,7 @@ use super::{
     target_view::TargetView,
     timeline,
 };
-use crate::result::{EventFigures, TargetFigures};
+use crate::result::{EventFigures, TargetResult};
 
 const NOTE: &str = "The latencies are those of the steady load, from the start of an event until \
     it had recovered: first to the acknowledgement, and then to the consumer. Recovery is the time \
@@ -46,7 +46,7 @@ pub fn lines(views: &[TargetView<'_>]) -> Vec<String> {
 }
 
 /// Each event with its place in the schedule. The calm time has the number 0.
-fn numbered(target: &TargetFigures) -> impl Iterator<Item = (usize, &EventFigures)> {
+fn numbered(target: &TargetResult) -> impl Iterator<Item = (usize, &EventFigures)> {
     let repetitions = target.events.chunk_by(|one, next| one.repetition == next.repetition);
     repetitions.flat_map(|it| it.iter().enumerate())
 }
@@ -60,7 +60,7 @@ struct Placed<'p> {
 }
 
 /// The events that began.
-fn placed(target: &TargetFigures) -> impl Iterator<Item = Placed<'_>> {
+fn placed(target: &TargetResult) -> impl Iterator<Item = Placed<'_>> {
     numbered(target).filter_map(|(number, event)| {
         let from_s = timeline::start_of(target, event.repetition)? + event.at_s?;
         Some(Placed { number, event, from_s, to_s: from_s + event.duration_s? })

@@ -10,7 +10,7 @@ use crate::{
         target_view::TargetView,
         units,
     },
-    result::SecondFigures,
+    result::Second,
 };
 
 const PLOT_PX: f64 = 150.0;
@@ -79,8 +79,8 @@ fn panel(view: &TargetView<'_>, all: &[TargetView<'_>], frame: &Frame, across: &
         measured.flat_map(|it| [it.ack_p50_us, it.ack_max_us, it.end_to_end_max_us]).flatten();
     let up = Axis::log(values, frame.upwards(), 22.0);
     let merged = length_s(all).div_ceil(POINTS);
-    let curve = |class, value: fn(&SecondFigures) -> Option<f64>| {
-        let point = |(at, seconds): (usize, &[SecondFigures])| {
+    let curve = |class, value: fn(&Second) -> Option<f64>| {
+        let point = |(at, seconds): (usize, &[Second])| {
             let us = seconds.iter().filter(|it| !it.warm_up).filter_map(value).reduce(f64::max)?;
             Some((across.place((at as f64 + 0.5) * merged as f64), up.place(us)))
         };

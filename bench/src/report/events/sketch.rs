@@ -3,7 +3,7 @@
 use super::{length_s, placed};
 use crate::{
     report::{axis::Axis, target_view::TargetView, units},
-    result::SecondFigures,
+    result::Second,
 };
 
 const COLUMNS: usize = 96;
@@ -23,9 +23,9 @@ pub fn sketch(views: &[TargetView<'_>]) -> Vec<String> {
 fn sketch_of(
     views: &[TargetView<'_>],
     kind: &str,
-    latency_us: fn(&SecondFigures) -> Option<f64>,
+    latency_us: fn(&Second) -> Option<f64>,
 ) -> Vec<String> {
-    let highest_us = |seconds: &[SecondFigures]| {
+    let highest_us = |seconds: &[Second]| {
         seconds.iter().filter(|it| !it.warm_up).filter_map(latency_us).reduce(f64::max)
     };
     let merged = length_s(views).div_ceil(COLUMNS);

@@ -9,9 +9,9 @@ use super::{Lag, Observed, pending::SecondOfReplies};
 use crate::{
     latency::{CAP, Distribution},
     recording::Sketch,
-    result::{RateFigures, SecondFigures, TargetFigures},
+    result::{RateFigures, Second, TargetResult},
     run::measurement::Measurement,
-    scenario::{LAG_PART_MIN_S, PART_MIN_S, Workload},
+    scenario::{LAG_PART_MIN_S, PART_MIN_S, Scenario},
 };
 
 /// A delay that grows by less than this share of the time is no backlog.
@@ -143,7 +143,7 @@ impl Part {
 }
 
 /// The figures of each rate that had records, from the lowest.
-fn rates(scenario: &Workload, loads: &[Measurement]) -> Vec<RateFigures> {
+fn rates(scenario: &Scenario, loads: &[Measurement]) -> Vec<RateFigures> {
     let mut parts: BTreeMap<usize, Part> = BTreeMap::new();
     for (load, seen) in loads.iter().filter_map(|it| Some((it, it.application.as_ref()?))) {
         for (number, seconds) in scenario.parts_by_rate(load.end(scenario).as_secs()) {
@@ -157,7 +157,7 @@ fn rates(scenario: &Workload, loads: &[Measurement]) -> Vec<RateFigures> {
 }
 
 /// Whether the application built a backlog at any rate of `load`.
-pub fn falls_behind(load: &Measurement, scenario: &Workload) -> bool {
+pub fn falls_behind(load: &Measurement, scenario: &Scenario) -> bool {
     rates(scenario, std::slice::from_ref(load)).iter().any(|it| it.keeps_up == Some(false))
 }
 
@@ -172,7 +172,7 @@ pub fn reply_latency(loads: &[Measurement]) -> Option<Distribution> {
 
 /// The same as limits judge it. An unanswered record counts as slower than any limit, unless
 /// another limit says how many may be.
-pub fn judged_reply_latency(scenario: &Workload, loads: &[Measurement]) -> Option<Distribution> {
+pub fn judged_reply_latency(scenario: &Scenario, loads: &[Measurement]) -> Option<Distribution> {
     let mut latency = reply_latency(loads)?;
     let is_allowance = |it: &String| it.trim_start().to_ascii_lowercase().starts_with("unanswered");
     if !scenario.limit.iter().any(is_allowance) {
@@ -183,7 +183,7 @@ pub fn judged_reply_latency(scenario: &Workload, loads: &[Measurement]) -> Optio
     Some(latency)
 }
 
-fn add_second(figures: &mut SecondFigures, seen: &Observed) {
+fn add_second(figures: &mut Second, seen: &Observed) {
     let at = figures.at_s as usize;
     if let Some(replies) = &seen.replies {
         let second = replies.seconds.get(at).cloned().unwrap_or_default();
@@ -200,7 +200,7 @@ fn add_second(figures: &mut SecondFigures, seen: &Observed) {
 }
 
 /// Adds the application's figures to those of its `loads`.
-pub fn add_figures(target: &mut TargetFigures, scenario: &Workload, loads: &[Measurement]) {
+pub fn add_figures(target: &mut TargetResult, scenario: &Scenario, loads: &[Measurement]) {
     if !scenario.has_application() {
         return;
     }

@@ -15,7 +15,7 @@ use millrace_net::client::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{scenario::Workload, security, topic};
+use crate::{scenario::Scenario, security, topic};
 
 /// How long the timestamps of the oldest waiting records may take to arrive.
 const FETCH_TIMEOUT: Duration = Duration::from_millis(700);
@@ -44,7 +44,7 @@ pub struct Watcher {
 
 impl Watcher {
     /// Watches the topics that the group's members read, or else those in which it has offsets.
-    pub fn connect(load: &Workload, servers: &str) -> Result<Self> {
+    pub fn connect(load: &Scenario, servers: &str) -> Result<Self> {
         let security = load.consumer_security().build()?;
         let mut admin = security::admin(servers, &security)?;
         let group = load.watch_group.clone();

@@ -40,7 +40,7 @@ use super::{
 };
 use crate::{
     payload::Stamp,
-    scenario::Workload,
+    scenario::Scenario,
     security,
     templates::{Identity, Record, Schemas, Templates},
     topic,
@@ -93,7 +93,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Fails unless the topics and the group of the application exist, and the replies may be read.
-pub fn check(load: &Workload, servers: &str) -> Result<()> {
+pub fn check(load: &Scenario, servers: &str) -> Result<()> {
     if !load.needs_existing_topics() {
         return Ok(());
     }
@@ -112,7 +112,7 @@ pub fn check(load: &Workload, servers: &str) -> Result<()> {
 
 impl Application {
     pub fn new(
-        load: &Workload,
+        load: &Scenario,
         templates: Arc<Templates>,
         schemas: Option<Arc<dyn Schemas>>,
         has_successor: bool,
@@ -260,7 +260,7 @@ impl Application {
     }
 
     /// Whether the last sample of the load is missing, or a successor waits while the lag shrinks.
-    fn awaits_lag(&self, load: &Workload, now: Duration, end: Duration) -> bool {
+    fn awaits_lag(&self, load: &Scenario, now: Duration, end: Duration) -> bool {
         let lags = lock(&self.lags);
         let is_sampled = lags.len() as u64 >= end.as_secs() || now > end + load.reply_timeout();
         let after = lags.iter().enumerate().skip(usize::try_from(end.as_secs()).unwrap_or(0));
@@ -282,7 +282,7 @@ impl Watch {
     /// Waits for the last replies of a load that has ended at `end`, as long as `go_on` agrees.
     pub fn finish(
         self,
-        load: &Workload,
+        load: &Scenario,
         (clock, end): (Clock, Duration),
         go_on: &mut dyn FnMut() -> bool,
     ) -> Observed {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     latency::{Distribution, nanoseconds},
     recording::Sketch,
-    scenario::Workload,
+    scenario::Scenario,
 };
 
 /// The bit of a due time which says that the record has its reply.
@@ -82,7 +82,7 @@ pub struct Pending {
 }
 
 impl Pending {
-    pub fn new(load: &Workload) -> Self {
+    pub fn new(load: &Scenario) -> Self {
         Self {
             lanes: vec![Lane::default(); load.producers as usize],
             open: 0,
@@ -196,7 +196,7 @@ mod tests {
         let ms = Duration::from_millis;
         for seed in 0..20 {
             let load =
-                Workload { producers: 3, warmup_s: 2, reply_timeout_s: 1, ..Workload::default() };
+                Scenario { producers: 3, warmup_s: 2, reply_timeout_s: 1, ..Scenario::default() };
             let (mut pending, mut random) = (Pending::new(&load), Random::new(seed));
             let mut coming = vec![Vec::new(); 15_000];
             let (mut answered, mut unanswered, mut repeated, mut late) = (0, 0, 0, 0);

@@ -28,7 +28,7 @@ use super::{
 use crate::{
     payload::Stamp,
     records::Records,
-    scenario::{Driver, Workload},
+    scenario::{Driver, Scenario},
 };
 
 /// What a client of a load is made from.
@@ -95,7 +95,7 @@ impl Arrival {
     }
 
     /// Whether it has the topic, the key and the length that it was sent with.
-    pub fn is_intact(&self, scenario: &Workload, records: &Records) -> bool {
+    pub fn is_intact(&self, scenario: &Scenario, records: &Records) -> bool {
         self.bytes == records.value(self.stamp).len()
             && self.key == records.key(self.stamp)
             && self.topic as u64 == topic_of(self.stamp, scenario)

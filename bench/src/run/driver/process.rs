@@ -16,7 +16,7 @@ use crate::{
     kafka::Installation,
     records::Records,
     run::job::wake_on_time,
-    scenario::{Driver, Workload},
+    scenario::{Driver, Scenario},
 };
 
 const JAVA_HEAP_MIB: u32 = 1024;
@@ -33,7 +33,7 @@ pub struct Processes {
 
 impl Processes {
     /// That of `scenario`; `None` for ours. Fails with what to install, or with its build's log.
-    pub fn of(&mut self, scenario: &Workload) -> Result<Option<Arc<Process>>> {
+    pub fn of(&mut self, scenario: &Scenario) -> Result<Option<Arc<Process>>> {
         let (driver, is_secured) = (scenario.driver, scenario.is_secured());
         let key =
             (driver, is_secured && driver == Driver::Librdkafka, scenario.client_version.clone());
@@ -54,11 +54,11 @@ pub fn unavailable(driver: Driver, cause: &io::Error) -> ClientError {
 }
 
 /// Builds the driver of `scenario`, unless the cache has it.
-pub fn build(scenario: &Workload) -> io::Result<()> {
+pub fn build(scenario: &Scenario) -> io::Result<()> {
     command(scenario).transpose().map(drop)
 }
 
-fn command(scenario: &Workload) -> Option<io::Result<Command>> {
+fn command(scenario: &Scenario) -> Option<io::Result<Command>> {
     match scenario.driver {
         Driver::Native => None,
         Driver::Librdkafka => Some(librdkafka(scenario.is_secured())),

@@ -8,15 +8,15 @@ use millrace_net::client::{
 };
 
 use crate::{
-    scenario::{Driver, Workload},
+    scenario::{Driver, Scenario},
     settings::setting,
 };
 
 /// Values by name.
 pub type Settings = BTreeMap<String, String>;
 
-/// What a producer is given; fails as [`Workload::producer`].
-pub fn producer_settings(scenario: &Workload) -> Result<Settings> {
+/// What a producer is given; fails as [`Scenario::producer`].
+pub fn producer_settings(scenario: &Scenario) -> Result<Settings> {
     let config = scenario.producer("")?;
     let mut own = vec![
         ("acks", scenario.acks.clone()),
@@ -50,8 +50,8 @@ pub fn producer_settings(scenario: &Workload) -> Result<Settings> {
     below(own, "--producer-property", &scenario.producer_property)
 }
 
-/// What a consumer is given; fails as [`Workload::consumer`].
-pub fn consumer_settings(scenario: &Workload) -> Result<Settings> {
+/// What a consumer is given; fails as [`Scenario::consumer`].
+pub fn consumer_settings(scenario: &Scenario) -> Result<Settings> {
     let client_id = scenario.consumer("")?.client.client_id;
     let mut own = vec![
         ("client.id", client_id.clone()),

@@ -12,7 +12,7 @@ use crate::{
     recording::Sketch,
     result::{CALM, EventFigures, EventStatus},
     run::measurement::Measurement,
-    scenario::Workload,
+    scenario::Scenario,
     spread::Spread,
 };
 
@@ -39,13 +39,13 @@ fn acks(load: &Measurement, second: u64) -> Option<&Sketch> {
 
 /// The measured seconds outside `busy`. An event also delays the records in flight at its start, so
 /// the second before it is left out too.
-fn outside(load: &Measurement, scenario: &Workload, busy: &[Range<u64>]) -> Vec<u64> {
+fn outside(load: &Measurement, scenario: &Scenario, busy: &[Range<u64>]) -> Vec<u64> {
     let is_free = |at: &u64| !busy.iter().any(|it| it.contains(at) || it.contains(&(at + 1)));
     (scenario.warmup_s..load.end(scenario).as_secs()).filter(is_free).collect()
 }
 
 /// One for each event, which is empty if the event did not begin.
-fn windows(load: &Measurement, scenario: &Workload) -> Vec<Window> {
+fn windows(load: &Measurement, scenario: &Scenario) -> Vec<Window> {
     let spans = || load.events.iter().filter_map(|it| it.span.as_ref());
     let busy = Vec::from_iter(spans().map(|it| it.start.as_secs()..rounded_up(it.end)));
     let p99_us = |second| acks(load, second)?.estimate_us(100);
@@ -87,7 +87,7 @@ fn latencies(load: &Measurement, seconds: impl IntoIterator<Item = u64>) -> Even
 }
 
 /// The calm time and each event of `load`, which is repetition number `repetition`.
-pub fn results(load: &Measurement, scenario: &Workload, repetition: u32) -> Vec<EventFigures> {
+pub fn results(load: &Measurement, scenario: &Scenario, repetition: u32) -> Vec<EventFigures> {
     if load.events.is_empty() {
         return Vec::new();
     }
@@ -122,7 +122,7 @@ pub fn results(load: &Measurement, scenario: &Workload, repetition: u32) -> Vec<
 }
 
 /// The times in which a load with activities need not keep its schedule.
-pub fn spans(load: &Measurement, scenario: &Workload) -> Vec<Range<Duration>> {
+pub fn spans(load: &Measurement, scenario: &Scenario) -> Vec<Range<Duration>> {
     let windows = if scenario.has_activities() { windows(load, scenario) } else { Vec::new() };
     let span =
         |it: Window| Duration::from_secs(it.seconds.start)..Duration::from_secs(it.seconds.end);

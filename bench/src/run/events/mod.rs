@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     result::Activity,
-    scenario::{Fault, Workload},
+    scenario::{Fault, Scenario},
     security,
 };
 
@@ -83,14 +83,14 @@ impl From<ClientError> for Stop {
 }
 
 /// `load` with no more replicas than `servers` has brokers, so that it runs on any cluster.
-pub fn fit_replicas(load: &Workload, servers: &str) -> Result<Workload, ClientError> {
+pub fn fit_replicas(load: &Scenario, servers: &str) -> Result<Scenario, ClientError> {
     let mut admin = security::admin(servers, &load.producer_security().build()?)?;
     let brokers = i16::try_from(admin.metadata(Some(&[]))?.brokers.len()).unwrap_or(i16::MAX);
-    Ok(Workload { replication_factor: load.replication_factor.min(brokers), ..load.clone() })
+    Ok(Scenario { replication_factor: load.replication_factor.min(brokers), ..load.clone() })
 }
 
 /// The topics that the events of `scenario` may create, if its first topic is called `first`.
-pub fn topics(scenario: &Workload, first: &str) -> Vec<String> {
+pub fn topics(scenario: &Scenario, first: &str) -> Vec<String> {
     let has_topic = |(it, _): (Activity, u64)| it.has_data() || it == Activity::TopicChurn;
     let entries = scenario.faults.iter().enumerate();
     let entries = entries.filter(|it| it.1.activity().is_some_and(has_topic));

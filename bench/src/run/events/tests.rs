@@ -4,7 +4,7 @@ use crate::{
     payload::Stamp,
     recording::Way,
     report,
-    result::RunFigures,
+    result::RunResult,
     run::{measurement::Measurement, summary},
 };
 
@@ -16,10 +16,10 @@ fn entries(text: &str) -> Vec<Fault> {
 
 /// 20 s of 1,000 records/s, with a bulk load from 4 to 6 s and a retention that had to `stop`. The
 /// records in `slow_s` are sent late and take 100 ms, and the others take 1 ms.
-fn run(slow_s: Range<u32>, rate: f64, stop: Stop, limits: &str) -> RunFigures {
+fn run(slow_s: Range<u32>, rate: f64, stop: Stop, limits: &str) -> RunResult {
     let faults = entries("bulk-load at 4s for 2s,retention at 15s");
     let limit = limits.split_whitespace().map(str::to_owned).collect();
-    let scenario = Workload { warmup_s: 0, duration_s: 20, faults, limit, ..Workload::default() };
+    let scenario = Scenario { warmup_s: 0, duration_s: 20, faults, limit, ..Scenario::default() };
     let mut load = Measurement::default();
     for at in 0..20_000 {
         let stamp = Stamp { producer: 0, sequence: at.into(), due: MS * at };
@@ -35,7 +35,7 @@ fn run(slow_s: Range<u32>, rate: f64, stop: Stop, limits: &str) -> RunFigures {
         Occurrence { entry: scenario.faults[1], span: None, outcome: Err(stop) },
     ];
     let target = summary::target("t", &scenario, &[load]);
-    RunFigures { valid: target.valid, targets: vec![target], ..RunFigures::default() }
+    RunResult { valid: target.valid, targets: vec![target], ..RunResult::default() }
 }
 
 fn skipped() -> Stop {
@@ -60,7 +60,7 @@ fn an_event_counts_until_the_load_has_recovered() {
     assert_eq!(result.targets[0].invalid_reason, None);
     let holds = Vec::from_iter(result.targets[0].limits.iter().map(|it| it.holds));
     assert_eq!(holds, [[true; 4], [false; 4]].concat());
-    let runs = [RunFigures::from_json(&result.to_json()).expect("our own format")];
+    let runs = [RunResult::from_json(&result.to_json()).expect("our own format")];
     let page = report::render_html(&runs);
     assert!(page.contains("skipped: &lt;b&gt;") && !page.contains("NaN"));
     assert!(report::render_markdown(&runs).contains("skipped: \\<b\\>\\|"));
@@ -69,7 +69,7 @@ fn an_event_counts_until_the_load_has_recovered() {
 
 #[test]
 fn a_failed_event_or_a_late_calm_period_makes_the_load_invalid() {
-    let reason = |mut it: RunFigures| it.targets[0].invalid_reason.take().unwrap_or_default();
+    let reason = |mut it: RunResult| it.targets[0].invalid_reason.take().unwrap_or_default();
     assert!(reason(run(12..13, 1e6, skipped(), "")).contains("not sustained"));
     let failed = run(4..6, 1e6, Stop::Failed("why".to_owned()), "");
     assert_eq!(failed.targets[0].events[1].recovery_s, Some(0.0));

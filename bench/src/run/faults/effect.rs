@@ -8,9 +8,9 @@ use std::{ops::Range, time::Duration};
 use super::{Event, SETTLE};
 use crate::{
     delivery::Ledger,
-    result::{FaultDelivery, FaultFigures, Gap, HandBack},
+    result::{FaultDelivery, FaultResult, Gap},
     run::measurement::Measurement,
-    scenario::Workload,
+    scenario::Scenario,
     tally::{Tally, tick_start},
 };
 
@@ -30,7 +30,7 @@ impl Event {
 }
 
 /// The effect of each fault of `load`, which is repetition number `repetition`.
-pub fn results(load: &Measurement, scenario: &Workload, repetition: u32) -> Vec<FaultFigures> {
+pub fn results(load: &Measurement, scenario: &Scenario, repetition: u32) -> Vec<FaultResult> {
     let events = &load.faults.events;
     if events.is_empty() {
         return Vec::new();
@@ -40,7 +40,7 @@ pub fn results(load: &Measurement, scenario: &Workload, repetition: u32) -> Vec<
     borders.extend(events.windows(2).map(halfway).map(tick_start));
     borders.push(Duration::MAX);
     let firsts = first_sequences(load, &borders);
-    let result = |(at, event): (usize, &Event)| FaultFigures {
+    let result = |(at, event): (usize, &Event)| FaultResult {
         repetition,
         scheduled: event.fault.to_string(),
         kind: event.kind,
@@ -51,8 +51,7 @@ pub fn results(load: &Measurement, scenario: &Workload, repetition: u32) -> Vec<
         ended_s: event.ended.map(|it| it.as_secs_f64()),
         recovered_s: event.recovered.map(|it| it.as_secs_f64()),
         longest_gap: event.gaps(load)[0],
-        hand_back: event.gaps(load)[1]
-            .map(|Gap { from_s, length_us, .. }| HandBack { from_s, length_us }),
+        hand_back_gap_us: event.gaps(load)[1].map(|gap| gap.length_us),
         delivery: delivery(load, &(borders[at]..borders[at + 1]), [&firsts[at], &firsts[at + 1]]),
     };
     events.iter().enumerate().map(result).collect()
@@ -102,7 +101,7 @@ fn delivery(
 /// the other `events`.
 pub fn excused(
     load: &Measurement,
-    scenario: &Workload,
+    scenario: &Scenario,
     mut events: Vec<Range<Duration>>,
 ) -> (u64, u64) {
     events.extend(load.faults.events.iter().map(Event::span));
@@ -118,7 +117,7 @@ pub fn excused(
 }
 
 /// Why `load` is invalid if it ended before its last fault did.
-pub fn overran(load: &Measurement, scenario: &Workload) -> Option<String> {
+pub fn overran(load: &Measurement, scenario: &Scenario) -> Option<String> {
     let last = load.faults.events.last()?;
     let ended = last.ended.filter(|ended| *ended >= scenario.end())?;
     Some(format!(

@@ -3,18 +3,18 @@ use crate::{
     payload::Stamp,
     recording::Way,
     report,
-    result::{FaultDelivery, RunFigures, TargetFigures},
+    result::{FaultDelivery, RunResult, TargetResult},
     run::{consumers::Read, measurement::Measurement, summary},
-    scenario::Workload,
+    scenario::Scenario,
 };
 
 const MS: Duration = Duration::from_millis(1);
 
 /// 1,000 records/s for 10 s, so that a record's sequence is its due time in ms.
-fn scenario() -> Workload {
+fn scenario() -> Scenario {
     let faults = ["kill 1 at 2s for 1s", "pause 2 at 8s for 1s"];
     let faults = faults.map(|text| text.parse().expect("a fault")).into();
-    Workload { warmup_s: 1, duration_s: 9, keys: 10, faults, ..Workload::default() }
+    Scenario { warmup_s: 1, duration_s: 9, keys: 10, faults, ..Scenario::default() }
 }
 
 /// A load in which the kill stops one of two partitions for 700 ms. The records in `late` are
@@ -55,12 +55,12 @@ fn load(late: std::ops::Range<u32>, delivered: impl Iterator<Item = u32>) -> Mea
     load
 }
 
-fn result(load: Measurement) -> TargetFigures {
+fn result(load: Measurement) -> TargetResult {
     summary::target("t", &scenario(), &[load])
 }
 
-fn run(target: TargetFigures) -> RunFigures {
-    RunFigures { valid: target.valid, targets: vec![target], ..RunFigures::default() }
+fn run(target: TargetResult) -> RunResult {
+    RunResult { valid: target.valid, targets: vec![target], ..RunResult::default() }
 }
 
 #[test]
@@ -86,10 +86,10 @@ fn a_longer_gap_at_the_hand_back_is_not_blamed_on_the_kill() {
         load
     };
     let result = summary::target("t", &scenario(), &[with_hand_back(), with_hand_back()]);
-    let gaps = [0, 1, 2, 3].map(|at| result.hand_back_gap_us(at).map(f64::round));
+    let gaps = [0, 1, 2, 3].map(|at| result.faults[at].hand_back_gap_us.map(f64::round));
     assert_eq!(gaps, [Some(900_000.0), None, Some(900_000.0), None]);
     assert_eq!(result.faults[0].longest_gap.map(|gap| gap.length_us.round()), Some(700_000.0));
-    let runs = [RunFigures::from_json(&run(result).to_json()).expect("our own format")];
+    let runs = [RunResult::from_json(&run(result).to_json()).expect("our own format")];
     let page = report::render_html(&runs);
     let (kill, hand_back) = page.split_once("Handing leadership back").expect("its own sentence");
     assert!(kill.contains(">700\u{a0}ms</b>") && hand_back.contains(">900\u{a0}ms</b>"));

@@ -25,9 +25,9 @@ impl Device for Simulated {
 }
 
 /// 1,000 records/s of 100 B from three producers, for 2 s after 1 s of warm-up.
-fn scenario() -> Workload {
-    let base = Workload { record_size_bytes: 100, producers: 3, ..Workload::default() };
-    Workload { rate: 1_000.0, warmup_s: 1, duration_s: 2, ..base }
+fn scenario() -> Scenario {
+    let base = Scenario { record_size_bytes: 100, producers: 3, ..Scenario::default() };
+    Scenario { rate: 1_000.0, warmup_s: 1, duration_s: 2, ..base }
 }
 
 /// What the writer measures on such a disk, and the bytes of each commit.
@@ -84,8 +84,8 @@ fn the_file_has_no_name_and_never_grows_with_or_without_direct_writes() {
 
 #[test]
 fn a_scenario_without_a_single_schedule_is_refused() {
-    let saturated = Workload { mode: Mode::Saturate, ..scenario() };
-    let swept = Workload { vary: vec!["rate=1,2".to_owned()], ..scenario() };
+    let saturated = Scenario { mode: Mode::Saturate, ..scenario() };
+    let swept = Scenario { vary: vec!["rate=1,2".to_owned()], ..scenario() };
     for scenario in [saturated, swept] {
         let refusal = FloorWriter::create(Path::new(""), &scenario).map(drop).expect_err("refused");
         assert!(refusal.to_string().starts_with("--fsync-floor needs"), "{refusal}");

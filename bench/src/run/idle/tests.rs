@@ -99,8 +99,8 @@ fn deleted_files_are_waited_for_while_they_shrink_and_the_sync_follows() {
 #[test]
 fn the_limit_grows_with_the_bytes_of_the_load() {
     let load = |mode, rate| {
-        let base = Workload { record_size_bytes: 1_000, ..Workload::default() };
-        limit(&Workload { mode, rate, warmup_s: 1, duration_s: 3, ..base })
+        let base = Scenario { record_size_bytes: 1_000, ..Scenario::default() };
+        limit(&Scenario { mode, rate, warmup_s: 1, duration_s: 3, ..base })
     };
     assert_eq!(load(Mode::Paced, 1_000.0), WAIT_MIN);
     assert_eq!(load(Mode::Paced, 20_000.0), SECOND * 4);
@@ -121,13 +121,13 @@ fn only_the_files_of_the_benchmarks_deleted_topics_count() {
     add("millrace-bench-0000000b-0.1f-delete", 300);
     assert_eq!(disks.deleted_bytes(), Some(300), "of an earlier run");
     let deleted = Some("millrace-bench-0000000a".to_owned());
-    disks.note(&Workload::default(), &Measurement { deleted, ..Measurement::default() });
+    disks.note(&Scenario::default(), &Measurement { deleted, ..Measurement::default() });
     assert_eq!(disks.deleted_bytes(), Some(320), "not renamed yet");
     fs::remove_dir_all(&root).expect("it is ours");
 }
 
 #[test]
 fn nothing_is_waited_for_without_a_broker_on_this_host() {
-    let disks = Disks::of(&[], &Workload::default(), None).expect("nobody is asked");
-    assert_eq!(disks.wait(&Workload::default(), &|| false), Ok(None));
+    let disks = Disks::of(&[], &Scenario::default(), None).expect("nobody is asked");
+    assert_eq!(disks.wait(&Scenario::default(), &|| false), Ok(None));
 }

@@ -30,7 +30,7 @@ use crate::{
     cleanup::new_prefix,
     hosts::{Host, Hosts, Message},
     result::WorkerClock,
-    scenario::Workload,
+    scenario::Scenario,
     target::Target,
 };
 
@@ -77,7 +77,7 @@ impl Leader {
     /// stand in for the result.
     pub fn measure(
         &mut self,
-        (scenario, samples): (&Workload, &[Vec<u8>]),
+        (scenario, samples): (&Scenario, &[Vec<u8>]),
         (target, may_be_small): (&Target, bool),
         told: Told<'_>,
     ) -> Result<Measurement> {
@@ -115,7 +115,7 @@ impl Leader {
     }
 
     /// Deletes the topics of a lost leader from another worker, or else from this machine.
-    fn delete_topics(&self, scenario: &Workload, target: &Target, prefix: &str) -> Result<()> {
+    fn delete_topics(&self, scenario: &Scenario, target: &Target, prefix: &str) -> Result<()> {
         if target.nodes().is_ok() {
             return Ok(());
         }
@@ -141,7 +141,7 @@ impl Leader {
         }
     }
 
-    fn with_copied_trace(&self, mut scenario: Workload) -> Result<Workload> {
+    fn with_copied_trace(&self, mut scenario: Scenario) -> Result<Scenario> {
         if scenario.arrivals == Pattern::Trace {
             let copy = format!("trace-{:08x}", murmur2(scenario.trace.as_bytes()));
             self.workers[0].copy(Path::new(&scenario.trace), Path::new(&copy), &|| true)?;

@@ -27,7 +27,7 @@ use crate::{
         remote::Remote,
         request::with_credentials,
     },
-    scenario::Workload,
+    scenario::Scenario,
     target::{Target, TargetPlace},
 };
 
@@ -45,10 +45,10 @@ pub(in crate::run) enum LeadRequest {
     /// The response is that of [`ClusterCheck::run`].
     Check(ClusterCheck),
     /// The response is that of [`crate::run::cluster::accepts_replicas`].
-    AcceptsReplicas(Box<Workload>, String, i16),
+    AcceptsReplicas(Box<Scenario>, String, i16),
     Start(Box<Order>),
     /// Asks another worker to delete the topics of a lost leader, by the cluster and their prefix.
-    DeleteTopics(Box<Workload>, String, String),
+    DeleteTopics(Box<Scenario>, String, String),
     /// The response is a [`Step`].
     Poll {
         go_on: bool,
@@ -58,7 +58,7 @@ pub(in crate::run) enum LeadRequest {
 /// One load to lead.
 #[derive(Serialize, Deserialize)]
 pub(in crate::run) struct Order {
-    pub scenario: Workload,
+    pub scenario: Scenario,
     pub samples: Vec<Vec<u8>>,
     pub target: TargetPlace,
     pub may_be_small: bool,
@@ -121,7 +121,7 @@ impl LeaderService {
     }
 
     pub fn handle(&self, request: LeadRequest) -> Result<Value> {
-        let secured = |load: &Workload| with_credentials(load, &self.security);
+        let secured = |load: &Scenario| with_credentials(load, &self.security);
         Ok(match request {
             LeadRequest::Facts => json!(host::facts()),
             LeadRequest::Check(check) => json!(check.with_loads(secured)?.run()?),

@@ -12,8 +12,8 @@ const MS: Duration = Duration::from_millis(1);
 /// Records in each second.
 const RATE: u32 = 2_000;
 
-fn scenario() -> Workload {
-    Workload { warmup_s: 1, duration_s: 2, record_size_bytes: 100, ..Workload::default() }
+fn scenario() -> Scenario {
+    Scenario { warmup_s: 1, duration_s: 2, record_size_bytes: 100, ..Scenario::default() }
 }
 
 /// The sequences of the records in a second.
@@ -158,7 +158,7 @@ fn the_note_names_what_dominated() {
     let note = |mode, change: fn(&mut Measurement)| {
         let mut load = load(|_| false);
         change(&mut load);
-        target("t", &Workload { mode, ..scenario() }, &[load]).note
+        target("t", &Scenario { mode, ..scenario() }, &[load]).note
     };
     for (found, word) in [
         (note(Mode::Paced, |_| {}), "its fsync"),
@@ -172,13 +172,13 @@ fn the_note_names_what_dominated() {
 
 #[test]
 fn at_saturation_the_backlog_of_the_warm_up_is_work_too() {
-    let result = target("t", &Workload { mode: Mode::Saturate, ..scenario() }, &[load(|_| false)]);
+    let result = target("t", &Scenario { mode: Mode::Saturate, ..scenario() }, &[load(|_| false)]);
     assert!(near(Some(result.throughput_records_per_s), 2_100.0), "200 were still waiting");
 }
 
 #[test]
 fn silence_behind_the_last_record_is_part_of_the_time() {
-    let result = target("t", &Workload { duration_s: 4, ..scenario() }, &[load(|_| false)]);
+    let result = target("t", &Scenario { duration_s: 4, ..scenario() }, &[load(|_| false)]);
     assert!(near(Some(result.throughput_records_per_s), 1_000.0));
 }
 

@@ -8,7 +8,7 @@ mod watching;
 
 use std::{fs, process::Output};
 
-use millrace_bench::result::{RunFigures, TargetFigures};
+use millrace_bench::result::{RunResult, TargetResult};
 use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
     command::{failed, run},
@@ -76,12 +76,12 @@ impl Shop {
         failed(&Vec::from_iter(self.arguments(line, more).iter().map(String::as_str)), "")
     }
 
-    fn result(&self) -> TargetFigures {
-        RunFigures::read(self.path("out").as_ref()).expect("a result").targets.remove(0)
+    fn result(&self) -> TargetResult {
+        RunResult::read(self.path("out").as_ref()).expect("a result").targets.remove(0)
     }
 
     /// A busy host may miss the schedule or a limit, but nothing else may go wrong.
-    fn measure(&self, line: &str, more: &[&str]) -> TargetFigures {
+    fn measure(&self, line: &str, more: &[&str]) -> TargetResult {
         let output = self.attempt(line, more);
         assert!(matches!(output.status.code(), Some(0 | 3 | 4)), "{output:?}");
         let target = self.result();
@@ -92,7 +92,7 @@ impl Shop {
 }
 
 /// The answered records, the unanswered ones and the repeated replies.
-fn counts(target: &TargetFigures) -> [u64; 3] {
+fn counts(target: &TargetResult) -> [u64; 3] {
     let answered = target.reply_latency_us.as_ref().map(|it| it.count);
     [answered, target.unanswered_records, target.repeated_replies].map(|it| it.expect("replies"))
 }

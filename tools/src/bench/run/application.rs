@@ -6,7 +6,7 @@ use clap::Args;
 use millrace_bench::{
     result::Lineup,
     run::{LiveFigures, Samples},
-    scenario::Workload,
+    scenario::Scenario,
     templates::Schemas,
 };
 use millrace_engine::notice;
@@ -36,7 +36,7 @@ impl Endpoints {
     /// The registry, if the load may need one. It is not contacted yet.
     pub fn schemas(
         &self,
-        load: &Workload,
+        load: &Scenario,
         lineup: &Lineup,
         file: Option<&Path>,
     ) -> Outcome<Option<Arc<dyn Schemas>>> {
@@ -76,7 +76,7 @@ impl Endpoints {
 }
 
 /// Prints the first records of `load`, if it has templates.
-pub fn preview(load: &Workload, samples: &mut Samples) -> Outcome {
+pub fn preview(load: &Scenario, samples: &mut Samples) -> Outcome {
     let mut output = Output::new();
     samples.preview(load, PREVIEWED)?.iter().try_for_each(|line| output.line(line))?;
     output.flush()

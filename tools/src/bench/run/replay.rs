@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use millrace_bench::{
-    result::{Lineup, Manifest, RunFigures},
-    scenario::Workload,
+    result::{Lineup, Manifest, RunResult},
+    scenario::Scenario,
 };
 use millrace_engine::{
     notice,
@@ -31,7 +31,7 @@ pub struct Replay {
 impl Replay {
     /// Measures as the manifest says, where flags say nothing else.
     pub fn run(mut self) -> Outcome {
-        let RunFigures { manifest, advice, targets: points, .. } = self.read()?;
+        let RunResult { manifest, advice, targets: points, .. } = self.read()?;
         let Manifest { scenario_toml, lineup, goal, .. } = manifest;
         let (earlier, out) = (self.result.canonicalize().ok(), self.setup.out.canonicalize().ok());
         if out.is_some_and(|out| [Some(out.join("result.json")), Some(out)].contains(&earlier)) {
@@ -52,7 +52,7 @@ impl Replay {
                 escape_controls(word)
             )));
         }
-        let mut scenario = Workload::parse("the scenario in the manifest", &scenario_toml)?;
+        let mut scenario = Scenario::parse("the scenario in the manifest", &scenario_toml)?;
         // A result may come from anyone, so it decides neither which credentials are read nor
         // where they are sent.
         let is_secured = scenario.is_secured() || security.is_secured();
@@ -86,7 +86,7 @@ impl Replay {
     }
 
     /// A result may come from anyone, so it does not decide on which hosts programs are run.
-    fn read(&self) -> Outcome<RunFigures> {
+    fn read(&self) -> Outcome<RunResult> {
         let result = read(&self.result)?;
         if result.targets.iter().any(|it| !it.hosts.is_empty()) {
             notice!("millrace: a replay uses only the hosts and workers that its own flags name");
@@ -95,7 +95,7 @@ impl Replay {
     }
 
     /// A result may come from anyone, so it does not decide which of the user's data is sent.
-    fn check_samples(&self, scenario: &Workload) -> Outcome {
+    fn check_samples(&self, scenario: &Scenario) -> Outcome {
         let is_given = |key| self.setup.overrides.is_given(key);
         let texts = [
             ("key_template", &scenario.key_template),
@@ -109,7 +109,7 @@ impl Replay {
             )));
         }
         let mut points = scenario.points()?.into_iter().map(|it| it.1);
-        let is_foreign = |it: Workload| {
+        let is_foreign = |it: Scenario| {
             !it.payload_file.is_empty() && !is_given("payload_file")
                 || !it.payload_topic.is_empty() && !is_given("payload_topic")
         };
