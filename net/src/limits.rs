@@ -515,8 +515,8 @@ pub(crate) const BUCKET_SLOWEST_BYTES_PER_S: usize = 256 << 10;
 /// The time limit of a connection to the store, with its TLS handshake.
 pub(crate) const BUCKET_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A connection to the store is not used again after this long. Amazon closes it after 20 s.
-pub(crate) const BUCKET_CONNECTION_IDLE: Duration = Duration::from_secs(15);
+/// An idle HTTP connection is not used again after this long. Amazon S3 closes it after 20 s.
+pub(crate) const HTTP_CONNECTION_IDLE: Duration = Duration::from_secs(15);
 
 /// The blocks that a broker downloads at a time.
 pub(crate) const BUCKET_READS_AT_ONCE: usize = 128;

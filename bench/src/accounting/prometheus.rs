@@ -2,20 +2,23 @@
 
 use std::{
     collections::BTreeMap,
-    io::{self, Read},
+    io,
     sync::mpsc::{self, RecvTimeoutError},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_net::client::{
+    error::{ClientError, Result},
+    get_page,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{result::Lineup, secrets::hidden};
 
-/// Longest page that is read, in bytes, and how long it may take, in seconds.
-const PAGE_BYTES: u64 = 64 << 20;
-const TIMEOUT_S: u64 = 5;
+/// The longest page that is read, and how long it may take.
+const PAGE_BYTES: usize = 64 << 20;
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Values by the name that they were asked for by.
 pub type Metrics = BTreeMap<String, f64>;
@@ -56,9 +59,8 @@ impl Endpoint {
     /// # Errors
     /// When it cannot be had.
     pub fn scrape(&self) -> io::Result<Metrics> {
-        let response = minreq::get(&self.url).with_timeout(TIMEOUT_S).send_lazy();
-        let page = Read::take(response.map_err(io::Error::other)?, PAGE_BYTES);
-        Ok(values(&io::read_to_string(page)?, &self.names))
+        let page = get_page(&self.url, TIMEOUT, PAGE_BYTES)?;
+        Ok(values(&String::from_utf8_lossy(&page), &self.names))
     }
 
     /// Scrapes at the end of each second from `start` on.

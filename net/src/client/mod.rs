@@ -40,3 +40,6 @@ mod visits;
 pub use millrace_engine::io::{allowed_cpus, keep_on};
 /// Reading users' text files and displaying their text, for programs built on this client.
 pub use millrace_engine::text;
+
+#[doc(hidden)]
+pub use crate::security::http_client::get_page;

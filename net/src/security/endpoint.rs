@@ -2,18 +2,23 @@
 //!
 //! Calls block, are bounded in time and size, and follow no redirect.
 
-use std::{error::Error, sync::Arc};
+use std::{io, sync::Arc};
 
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::{Request, Uri, body::Bytes, client::conn::http1, header};
-use hyper_util::rt::TokioIo;
+use hyper::{Request, Uri, header};
 use millrace_engine::text::{self, FileKind};
 use zeroize::Zeroizing;
 
-use super::{Result, Settings, jaas::LoginModule, settings::read_file, tls, transport::Transport};
+use super::{
+    Result, Settings,
+    http_client::{self, Limits, parse_url},
+    jaas::LoginModule,
+    settings::read_file,
+    tls,
+};
 use crate::limits::{IDENTITY_PROVIDER_TIMEOUT, SECURITY_FILE_BYTES_MAX};
 
-type Outcome = Result<Bytes, Box<dyn Error + Send + Sync>>;
+const LIMITS: Limits =
+    Limits { time: IDENTITY_PROVIDER_TIMEOUT, body_bytes: SECURITY_FILE_BYTES_MAX };
 
 pub(super) enum Endpoint {
     File(String),
@@ -32,13 +37,10 @@ impl Endpoint {
         if let Some(path) = url.strip_prefix("file:") {
             return Ok(Self::File(path.strip_prefix("//").unwrap_or(path).to_owned()));
         }
-        let uri: Uri = url.parse().map_err(|_| "this is not a URL")?;
+        let uri = parse_url(url).ok_or("expected https://, http:// or file:, without a login")?;
         let settings: Settings = module.options_with("").collect();
-        let tls = match uri.scheme_str().filter(|_| !url.contains('@')) {
-            Some("http") => None,
-            Some("https") => Some(tls::Context::load(&settings, tls::Role::Client)?),
-            _ => return Err("expected https://, http:// or file:, without a login".into()),
-        };
+        let has_tls = uri.scheme_str() == Some("https");
+        let tls = has_tls.then(|| tls::Context::load(&settings, tls::Role::Client)).transpose()?;
         Ok(Self::Http(Box::new(uri), tls))
     }
 
@@ -50,57 +52,27 @@ impl Endpoint {
     pub(super) fn fetch(&self, form: Option<&Form>) -> Result<Zeroizing<String>> {
         let bytes = match self {
             Self::File(path) => read_file(path)?,
-            // The caller's thread may be in a Tokio runtime, where starting another one panics.
-            Self::Http(uri, tls) => std::thread::scope(|scope| {
-                let outcome = scope.spawn(|| call(uri, tls.as_deref(), form)).join();
-                let outcome = outcome.unwrap_or_else(|_| Err("the request has failed".into()));
-                outcome.map(|body| body.to_vec().into()).map_err(|error| error.to_string())
-            })?,
+            Self::Http(uri, tls) => call(uri, tls.clone(), form)?.into(),
         };
         text::decode(&bytes, FileKind::Json).map(Into::into).map_err(|error| error.to_string())
     }
 }
 
-fn call(uri: &Uri, tls: Option<&tls::Context>, form: Option<&Form>) -> Outcome {
-    let request = Request::get(uri.path_and_query().map_or("/", |it| it.as_str()))
-        .header(header::HOST, uri.authority().map_or("", |it| it.as_str()))
-        .header(header::USER_AGENT, "millrace")
-        .header(header::ACCEPT, "application/json");
+fn call(uri: &Uri, tls: Option<Arc<tls::Context>>, form: Option<&Form>) -> Result<Vec<u8>> {
+    let request = Request::get(uri).header(header::ACCEPT, "application/json");
     let request = match form {
-        None => request.body(Full::default()),
+        None => request.body(String::new()),
         Some(form) => request
             .method("POST")
             .header(header::AUTHORIZATION, form.authorization.as_str())
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
-            .body(form.body.clone().into()),
-    }?;
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    let port = uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 });
-    let work = Box::pin(async {
-        let socket = tokio::net::TcpStream::connect((host, port)).await?;
-        let Some(tls) = tls else { return exchange(Box::new(socket), request).await };
-        let connector = tokio_rustls::TlsConnector::from(tls.client_config());
-        let stream = connector.connect(tls::server_name(host)?, socket).await;
-        let advice = "a trust store for this URL is an option inside sasl.jaas.config";
-        exchange(Box::new(stream.map_err(|it| format!("{it}; {advice}"))?), request).await
-    });
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let outcome =
-        runtime.block_on(async { tokio::time::timeout(IDENTITY_PROVIDER_TIMEOUT, work).await });
-    runtime.shutdown_background();
-    outcome?
-}
-
-async fn exchange(stream: Transport, request: Request<Full<Bytes>>) -> Outcome {
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    let connection = tokio::spawn(connection);
-    let response = sender.send_request(request).await?;
-    if !response.status().is_success() {
-        return Err(format!("the server responded with {}", response.status()).into());
-    }
-    let body = Limited::new(response.into_body(), SECURITY_FILE_BYTES_MAX).collect().await?;
-    // Without its sender, the connection sends close_notify and ends.
-    drop(sender);
-    let _has_the_body = connection.await;
-    Ok(body.to_bytes())
+            .body(form.body.clone()),
+    };
+    let body = http_client::fetch(request.map_err(|error| error.to_string())?, tls, LIMITS);
+    body.map(Vec::from).map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidData => {
+            format!("{error}; a trust store for this URL is an option inside sasl.jaas.config")
+        }
+        _ => error.to_string(),
+    })
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `settings`, `jaas`, `keystore`, `certificate`, `principal_rules` | Settings and files |
 //! | `tls`, `sasl`, `scram` | The protocols, without I/O |
+//! | `http_client` | The HTTP client of all parts, with or without TLS |
 //! | `endpoint`, `key_set`, `token_key`, `token_source` | An OAuth provider, its keys and tokens |
 //! | `client`, `listener`, `node`, `reload` | What a client or a node loads at startup |
 //! | `peers`, `link`, `node_users` | The peer port, one kind of its links, and their passwords |
@@ -17,6 +18,7 @@ pub(crate) mod audit;
 mod certificate;
 mod client;
 mod endpoint;
+pub(crate) mod http_client;
 pub(crate) mod http_login;
 pub mod jaas;
 mod key_set;

@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 use super::{
     Result, Settings,
     endpoint::{Endpoint, Form},
+    http_client::escape,
     jaas::LoginModule,
     lock,
 };
@@ -59,21 +60,13 @@ fn form(settings: &Settings, module: &LoginModule) -> Result<Form> {
     let part = |name: &str, option: &str| {
         let value = settings.required(&format!("sasl.oauthbearer.client.credentials.{name}"));
         let value = value.or_else(|missing| module.option(option).ok_or(missing));
-        value.map(|it| if encodes { percent_encode(it) } else { it.to_owned() })
+        value.map(|it| if encodes { escape(it) } else { it.to_owned() })
     };
     let login = [part("client.id", "clientId")?, part("client.secret", "clientSecret")?].join(":");
     let scope = settings.get("sasl.oauthbearer.scope").or_else(|| module.option("scope"));
-    let scope = scope.map(|it| format!("&scope={}", percent_encode(it))).unwrap_or_default();
+    let scope = scope.map(|it| format!("&scope={}", escape(it))).unwrap_or_default();
     Ok(Form {
         authorization: format!("Basic {}", BASE64_STANDARD.encode(login)).into(),
         body: format!("grant_type=client_credentials{scope}"),
     })
-}
-
-fn percent_encode(text: &str) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
 }

@@ -3,48 +3,28 @@
 mod frame;
 
 use std::{
-    fmt, thread,
+    fmt, io, thread,
     time::{Duration, Instant},
 };
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::{
-    Request, Uri,
-    body::Bytes,
-    client::conn::http1::{self, SendRequest},
-    header,
-};
-use hyper_util::rt::TokioIo;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use tokio::{net::TcpStream, runtime, time};
+use hyper::{Request, Uri, header};
+use percent_encoding::percent_decode_str;
 
 pub use self::frame::{Frame, SchemaId};
 use super::error::{ClientError, Kind, Result};
-use crate::security::{tls::Https, transport::Transport};
+pub use crate::security::http_client::escape;
+use crate::security::http_client::{BlockingClient, Limits, authorities, origin, parse_url};
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
-/// The longest response that is read.
-const RESPONSE_BYTES_MAX: usize = 64 << 20;
-
-/// The time for one attempt. Millrace's registry responds within ten seconds.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
+/// For one attempt. Millrace's registry responds within ten seconds.
+const LIMITS: Limits = Limits { time: Duration::from_secs(30), body_bytes: 64 << 20 };
 
 /// How long a call is repeated while a registry says that it is unavailable.
 const RETRY_TIME: Duration = Duration::from_secs(15);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
-
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
-
-type Attempt<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
-
-/// `text` as one segment of a path, or as the value of a parameter.
-#[must_use]
-pub fn escape(text: &str) -> String {
-    utf8_percent_encode(text, ESCAPED).to_string()
-}
 
 /// What a registry has responded, which may be a refusal.
 #[derive(Clone, Debug)]
@@ -66,9 +46,7 @@ struct Server {
 pub struct RegistryClient {
     /// The first is the one in use.
     servers: Vec<Server>,
-    https: Option<Https>,
-    sender: Option<SendRequest<Full<Bytes>>>,
-    runtime: runtime::Runtime,
+    http: BlockingClient,
 }
 
 impl fmt::Debug for RegistryClient {
@@ -90,18 +68,17 @@ impl RegistryClient {
             })
         };
         let servers: Vec<_> = urls.split(',').map(parse).collect::<Result<_>>()?;
-        let has_tls = servers.iter().any(Server::has_tls);
-        let https = has_tls.then(|| Https::load(truststore)).transpose();
-        let https = https.map_err(ClientError::invalid)?;
-        let runtime = runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| ClientError::invalid(error.to_string()))?;
-        Ok(Self { servers, https, sender: None, runtime })
+        let has_tls = servers.iter().any(|it| it.uri.scheme_str() == Some("https"));
+        let tls = has_tls.then(|| authorities(truststore)).transpose();
+        let http = BlockingClient::new(tls.map_err(ClientError::invalid)?, LIMITS);
+        Ok(Self { servers, http: http.map_err(|error| ClientError::invalid(error.to_string()))? })
     }
 
     /// The URL of the server in use, without a login.
     #[must_use]
     pub fn url(&self) -> String {
-        self.servers[0].uri.to_string().trim_end_matches('/').to_owned()
+        let uri = &self.servers[0].uri;
+        origin(uri) + uri.path().trim_end_matches('/')
     }
 
     /// Sends `body` to `target`, which is a path with its query. It tries each server, and repeats
@@ -109,7 +86,7 @@ impl RegistryClient {
     pub fn call(&mut self, method: &str, target: &str, body: &str) -> Result<Response> {
         let (started, mut unreachable) = (Instant::now(), 0);
         loop {
-            let was_connected = self.sender.is_some();
+            let was_connected = self.http.is_connected();
             match self.attempt(method, target, body) {
                 Ok(it) if !matches!(it.status, 429 | 503) || started.elapsed() > RETRY_TIME => {
                     return Ok(it);
@@ -130,29 +107,23 @@ impl RegistryClient {
                     return Err(ClientError::new(Kind::Unreachable, text));
                 }
             }
-            self.sender = None;
+            self.http.disconnect();
             self.servers.rotate_left(1);
         }
     }
 
-    fn attempt(&mut self, method: &str, target: &str, body: &str) -> Attempt<Response> {
-        let (server, sender) = (&self.servers[0], self.sender.take());
-        let request = server.request(method, target, body)?;
-        let exchange = Box::pin(async {
-            let mut sender = match sender {
-                Some(sender) => sender,
-                None => server.connect(self.https.as_ref()).await?,
-            };
-            sender.ready().await?;
-            let response = sender.send_request(request).await?;
-            let status = response.status().as_u16();
-            let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await?;
-            Attempt::Ok((sender, Response { status, body: body.to_bytes().into() }))
-        });
-        let (sender, response) =
-            self.runtime.block_on(async { time::timeout(ATTEMPT_TIMEOUT, exchange).await })??;
-        self.sender = Some(sender);
-        Ok(response)
+    fn attempt(&self, method: &str, target: &str, body: &str) -> io::Result<Response> {
+        let mut request = Request::builder()
+            .method(method)
+            .uri(self.url() + target)
+            .header(header::ACCEPT, MEDIA_TYPE)
+            .header(header::CONTENT_TYPE, MEDIA_TYPE)
+            .header("Confluent-Accept-Unknown-Properties", "true");
+        if let Some(authorization) = &self.servers[0].authorization {
+            request = request.header(header::AUTHORIZATION, authorization);
+        }
+        let response = self.http.call(request.body(body.to_owned()).map_err(io::Error::other)?)?;
+        Ok(Response { status: response.status().as_u16(), body: response.into_body().into() })
     }
 }
 
@@ -161,43 +132,9 @@ impl Server {
         let (scheme, rest) = url.trim().split_once("://").unwrap_or(("http", url.trim()));
         let (own_login, rest) = rest.rsplit_once('@').map_or((None, rest), |it| (Some(it.0), it.1));
         let own_login = own_login.map(|it| percent_decode_str(it).decode_utf8_lossy());
-        let uri: Uri = format!("{}://{rest}", scheme.to_ascii_lowercase()).parse().ok()?;
+        let uri = parse_url(&format!("{}://{rest}", scheme.to_ascii_lowercase()))?;
         let authorization = own_login.as_deref().or(login);
         let authorization = authorization.map(|it| format!("Basic {}", BASE64_STANDARD.encode(it)));
-        let is_http = matches!(uri.scheme_str(), Some("http" | "https"));
-        (is_http && !uri.host()?.is_empty()).then_some(Self { uri, authorization })
-    }
-
-    fn has_tls(&self) -> bool {
-        self.uri.scheme_str() == Some("https")
-    }
-
-    fn request(&self, method: &str, target: &str, body: &str) -> Attempt<Request<Full<Bytes>>> {
-        let mut request = Request::builder()
-            .method(method)
-            .uri(format!("{}{target}", self.uri.path().trim_end_matches('/')))
-            .header(header::HOST, self.uri.authority().map_or("", |it| it.as_str()))
-            .header(header::USER_AGENT, "millrace")
-            .header(header::ACCEPT, MEDIA_TYPE)
-            .header(header::CONTENT_TYPE, MEDIA_TYPE)
-            .header("Confluent-Accept-Unknown-Properties", "true");
-        if let Some(authorization) = &self.authorization {
-            request = request.header(header::AUTHORIZATION, authorization);
-        }
-        Ok(request.body(body.to_owned().into())?)
-    }
-
-    async fn connect(&self, https: Option<&Https>) -> Attempt<SendRequest<Full<Bytes>>> {
-        let host = self.uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        let port = self.uri.port_u16().unwrap_or(if self.has_tls() { 443 } else { 80 });
-        let socket = TcpStream::connect((host, port)).await?;
-        socket.set_nodelay(true)?;
-        let stream: Transport = match https.filter(|_| self.has_tls()) {
-            Some(https) => Box::new(https.connect(host, socket).await?),
-            None => Box::new(socket),
-        };
-        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(connection);
-        Ok(sender)
+        Some(Self { uri, authorization })
     }
 }

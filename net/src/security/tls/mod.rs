@@ -2,7 +2,6 @@
 
 mod chain_builder;
 mod config;
-mod https;
 mod key_updates;
 mod session;
 mod transport;
@@ -18,7 +17,7 @@ use millrace_engine::config::LAG_USER;
 use rustls::{ClientConfig, ServerConfig, pki_types::UnixTime};
 
 pub use self::session::Session;
-pub(crate) use self::{chain_builder::ChainBuilder, https::Https, transport::Transport};
+pub(crate) use self::{chain_builder::ChainBuilder, transport::Transport};
 pub(super) use self::{
     config::{ClientAuth, Role, checks_host},
     session::server_name,
