@@ -4,6 +4,7 @@
 //! Invariant: clients hold a bounded number of connections and bytes for a bounded time, and the
 //! oldest gives way to a new one, so silent clients keep no scraper out.
 
+mod listener;
 mod message;
 
 use std::{
@@ -12,19 +13,20 @@ use std::{
     io,
     net::{IpAddr, SocketAddr, TcpListener},
     sync::Arc,
-    thread::{self, JoinHandle},
     time::Duration,
 };
 
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use millrace_engine::config::METRICS_LISTENER;
-use tokio::{runtime, sync::oneshot, time};
+use tokio::{task::JoinHandle, time};
 
-pub(crate) use self::message::{Client, Reply, Request, Response, Status, is_local_name};
+pub(crate) use self::{
+    listener::Listener,
+    message::{Client, Reply, Request, Response, Status, is_local_name},
+};
 use crate::limits::{
-    ACCEPT_PAUSE, METRICS_CLIENTS, METRICS_DEADLINE, METRICS_HEADERS, METRICS_REQUEST_BYTES,
-    REPORT_INTERVAL,
+    METRICS_CLIENTS, METRICS_DEADLINE, METRICS_HEADERS, METRICS_REQUEST_BYTES, REPORT_INTERVAL,
 };
 use crate::security::{audit, tls, transport::Transport};
 
@@ -38,11 +40,7 @@ pub(crate) trait Site: Send + Sync {
 }
 
 /// Serves until it is dropped.
-pub(crate) struct Server {
-    address: SocketAddr,
-    /// Dropping the sender ends the thread.
-    running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
-}
+pub(crate) struct Server(Listener);
 
 impl Server {
     /// Serves `site` on `listener`. Fails if threads or descriptors are short.
@@ -61,35 +59,27 @@ impl Server {
         site: Arc<dyn Site>,
         timeout: Duration,
     ) -> io::Result<Self> {
-        let address = listener.local_addr()?;
-        listener.set_nonblocking(true)?;
-        let runtime = runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
-        let listener = {
-            let _context = runtime.enter();
-            tokio::net::TcpListener::from_std(listener)?
+        let ticking = tick(site.clone());
+        let mut clients = VecDeque::<JoinHandle<_>>::new();
+        let accept = move |stream, address| {
+            clients.retain(|client| !client.is_finished());
+            let surplus = (clients.len() + 1).saturating_sub(METRICS_CLIENTS);
+            clients.drain(..surplus).for_each(|oldest| oldest.abort());
+            let opening = open(stream, address, tls.clone(), METRICS_LISTENER);
+            let site = site.clone();
+            let serving = Box::pin(async move {
+                if let Some((stream, client)) = opening.await {
+                    serve(stream, client, site).await;
+                }
+            });
+            clients.push_back(tokio::spawn(time::timeout(timeout, serving)));
         };
-        runtime.spawn(tick(site.clone()));
-        runtime.spawn(accept(listener, tls, site, timeout));
-        let (stop, stopped) = oneshot::channel();
-        let run = move || {
-            let _sender_is_dropped = runtime.block_on(stopped);
-        };
-        let thread = thread::Builder::new().name("metrics".to_owned()).spawn(run)?;
-        Ok(Self { address, running: Some((stop, thread)) })
+        Listener::start("metrics", listener, ticking, accept).map(Self)
     }
 
     /// Where it listens.
     pub(crate) fn address(&self) -> SocketAddr {
-        self.address
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        if let Some((stop, thread)) = self.running.take() {
-            drop(stop);
-            let _has_ended = thread.join();
-        }
+        self.0.address()
     }
 }
 
@@ -99,35 +89,6 @@ async fn tick(site: Arc<dyn Site>) {
     loop {
         interval.tick().await;
         site.tick();
-    }
-}
-
-async fn accept(
-    listener: tokio::net::TcpListener,
-    tls: Option<Arc<tls::Context>>,
-    site: Arc<dyn Site>,
-    timeout: Duration,
-) {
-    let mut clients = VecDeque::<tokio::task::JoinHandle<_>>::new();
-    loop {
-        let Ok((stream, address)) = listener.accept().await else {
-            // Descriptors or memory are short.
-            time::sleep(ACCEPT_PAUSE).await;
-            continue;
-        };
-        clients.retain(|client| !client.is_finished());
-        let surplus = (clients.len() + 1).saturating_sub(METRICS_CLIENTS);
-        clients.drain(..surplus).for_each(|oldest| oldest.abort());
-        let opening = open(stream, address.ip(), tls.clone(), METRICS_LISTENER);
-        let site = site.clone();
-        let serving = Box::pin(async move {
-            if let Some((stream, client)) = opening.await {
-                serve(stream, client, site).await;
-            }
-        });
-        clients.push_back(tokio::spawn(time::timeout(timeout, serving)));
-        // In a burst of connections, each gets its turn before later ones can replace it.
-        tokio::task::yield_now().await;
     }
 }
 

@@ -4,6 +4,7 @@ use std::{
     io::{Read, Write},
     net::TcpStream,
     sync::Mutex,
+    thread,
     time::Instant,
 };
 

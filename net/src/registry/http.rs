@@ -4,8 +4,7 @@
 
 use std::{
     convert::Infallible,
-    io,
-    net::{IpAddr, SocketAddr, TcpListener},
+    net::{IpAddr, SocketAddr},
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
@@ -21,7 +20,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use millrace_engine::{config::REGISTRY_LISTENER, io::race};
 use tokio::{
-    net::{TcpSocket, TcpStream},
+    net::TcpStream,
     sync::{OwnedSemaphorePermit, Semaphore},
     task::JoinHandle,
     time,
@@ -37,9 +36,8 @@ use super::{
 use crate::{
     admin::{self, Client, is_local_name},
     limits::{
-        ACCEPT_PAUSE, REGISTRY_BODY_BYTES, REGISTRY_BUFFER_BYTES, REGISTRY_CONNECTIONS,
-        REGISTRY_HEAD_BYTES, REGISTRY_IDLE, REGISTRY_IDLE_WHEN_FULL, REGISTRY_REFUSED_CONNECTIONS,
-        REGISTRY_TIMEOUT,
+        REGISTRY_BODY_BYTES, REGISTRY_BUFFER_BYTES, REGISTRY_CONNECTIONS, REGISTRY_HEAD_BYTES,
+        REGISTRY_IDLE, REGISTRY_IDLE_WHEN_FULL, REGISTRY_REFUSED_CONNECTIONS, REGISTRY_TIMEOUT,
     },
     security::{
         NodeSecurity,
@@ -49,17 +47,8 @@ use crate::{
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
-/// The connections that may wait to be accepted. The kernel's `somaxconn` also limits them.
-const BACKLOG: u32 = 4_096;
-
 /// A body up to this size needs no share of the budget. Each connection has only one.
 const SMALL_BYTES: usize = 8 << 10;
-
-/// Takes over a bound socket, with a backlog for hundreds of clients that start at once.
-pub(super) fn listen(listener: TcpListener) -> io::Result<tokio::net::TcpListener> {
-    listener.set_nonblocking(true)?;
-    TcpSocket::from_std_stream(std::os::fd::OwnedFd::from(listener).into()).listen(BACKLOG)
-}
 
 struct Site {
     service: Arc<Service>,
@@ -79,12 +68,12 @@ struct Connection {
     is_refused: bool,
 }
 
-pub(super) async fn accept(
-    listener: tokio::net::TcpListener,
+/// What the listener at `address` does with each new connection.
+pub(super) fn acceptor(
     address: SocketAddr,
     security: Arc<NodeSecurity>,
     service: Arc<Service>,
-) {
+) -> impl FnMut(TcpStream, IpAddr) {
     let site = Arc::new(Site {
         service,
         security,
@@ -94,22 +83,15 @@ pub(super) async fn accept(
         response_bytes: Arc::new(Semaphore::new(REGISTRY_BUFFER_BYTES)),
     });
     let mut connections = Vec::<Connection>::new();
-    loop {
-        let Ok((stream, peer)) = listener.accept().await else {
-            // Descriptors or memory are short.
-            time::sleep(ACCEPT_PAUSE).await;
-            continue;
-        };
+    move |stream, peer| {
         let is_refused = !make_room(&mut connections);
         let idle_since = Arc::new(Mutex::new(Some(Instant::now())));
-        let serving = serve(site.clone(), (stream, peer.ip()), idle_since.clone(), is_refused);
+        let serving = serve(site.clone(), (stream, peer), idle_since.clone(), is_refused);
         connections.push(Connection {
             task: tokio::spawn(Box::pin(serving)),
             idle_since,
             is_refused,
         });
-        // In a burst of connections, the accepted ones get their turn too.
-        tokio::task::yield_now().await;
     }
 }
 

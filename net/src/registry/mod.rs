@@ -30,10 +30,7 @@ use std::{
     io,
     net::{SocketAddr, TcpListener},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    thread::{self, JoinHandle},
 };
-
-use tokio::{runtime, sync::oneshot};
 
 pub use self::worker::WorkerCommand;
 pub(crate) use self::{
@@ -42,6 +39,7 @@ pub(crate) use self::{
 };
 use self::{service::Service, topic::Topic, worker::Worker};
 use crate::{
+    admin::Listener,
     handler::TopicQueue,
     limits::{REGISTRY_BYTES, REGISTRY_WORKER_BYTES, REGISTRY_WORKER_BYTES_MIN},
     security::NodeSecurity,
@@ -72,10 +70,8 @@ impl Budgets {
 
 /// Serves until it is dropped.
 pub(crate) struct Server {
-    address: SocketAddr,
+    listener: Listener,
     browser: Browser,
-    /// Dropping the sender ends the thread.
-    running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
 }
 
 impl Server {
@@ -88,40 +84,20 @@ impl Server {
         worker: WorkerCommand,
         budgets: Budgets,
     ) -> io::Result<Self> {
-        let address = listener.local_addr()?;
-        let runtime = runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
         let topic = Topic::new(queue, budgets.store_bytes);
         let service = Arc::new(Service::new(topic, Worker::new(worker, budgets.worker_bytes)));
-        let listener = {
-            let _context = runtime.enter();
-            http::listen(listener)?
-        };
-        runtime.spawn(service.clone().maintain());
-        runtime.spawn(http::accept(listener, address, security, service.clone()));
-        let browser = Browser::new(service, runtime.handle().clone());
-        let (stop, stopped) = oneshot::channel();
-        let run = move || {
-            let _sender_is_dropped = runtime.block_on(stopped);
-        };
-        let thread = thread::Builder::new().name("registry".to_owned()).spawn(run)?;
-        Ok(Self { address, browser, running: Some((stop, thread)) })
+        let accept = http::acceptor(listener.local_addr()?, security, service.clone());
+        let listener = Listener::start("registry", listener, service.clone().maintain(), accept)?;
+        let browser = Browser::new(service, listener.runtime().clone());
+        Ok(Self { listener, browser })
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
-        self.address
+        self.listener.address()
     }
 
     pub(crate) fn browser(&self) -> Browser {
         self.browser.clone()
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        if let Some((stop, thread)) = self.running.take() {
-            drop(stop);
-            let _has_ended = thread.join();
-        }
     }
 }
 
