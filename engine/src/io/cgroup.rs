@@ -14,6 +14,8 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
+use super::mounts::Mount;
+
 /// Cgroup v1 reports "unlimited" as the largest multiple of the page size that fits an `i64`.
 const UNLIMITED_FROM_BYTES: u64 = 1 << 62;
 
@@ -35,30 +37,21 @@ impl CgroupLimits {
 
     /// Reads the limits from the `proc` and `sys` trees under `root`.
     fn read(root: &Path) -> Self {
-        let cgroups = read_text(root, "proc/self/cgroup");
-        let mounts = read_text(root, "proc/self/mountinfo");
         let tightest = |controller, limit_of: fn(&Path) -> Option<u64>| {
-            let directories = directories(&cgroups, &mounts, controller);
-            directories.iter().filter_map(|directory| limit_of(&root.join(directory))).min()
+            directories(root, controller).iter().filter_map(|directory| limit_of(directory)).min()
         };
         Self { cpu_millis: tightest("cpu", cpu_millis), memory_bytes: tightest("memory", memory) }
     }
 }
 
-/// The directories of this process's memory cgroup and its visible ancestors, under `root`.
-pub(super) fn memory_directories(root: &Path) -> Vec<PathBuf> {
-    let cgroups = read_text(root, "proc/self/cgroup");
-    let found = directories(&cgroups, &read_text(root, "proc/self/mountinfo"), "memory");
-    found.iter().map(|directory| root.join(directory)).collect()
-}
-
-/// Reads a file. Other mounts may have names that are not UTF-8, and must not hide the cgroups.
 fn read_text(directory: &Path, name: &str) -> String {
     String::from_utf8_lossy(&fs::read(directory.join(name)).unwrap_or_default()).into_owned()
 }
 
-/// The directories of the process's cgroup and of its visible ancestors, relative to `/`.
-fn directories(cgroups: &str, mounts: &str, controller: &str) -> Vec<PathBuf> {
+/// The directories of the process's cgroup and of its visible ancestors, under `root`.
+pub(super) fn directories(root: &Path, controller: &str) -> Vec<PathBuf> {
+    let cgroups = read_text(root, "proc/self/cgroup");
+    let mounts = fs::read(root.join("proc/self/mountinfo")).unwrap_or_default();
     let names_controller = |list: &str| list.split(',').any(|name| name == controller);
     let memberships = || cgroups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
     // A controller that is bound to a v1 hierarchy is absent from the v2 hierarchy.
@@ -66,48 +59,19 @@ fn directories(cgroups: &str, mounts: &str, controller: &str) -> Vec<PathBuf> {
     let v2 = memberships().find(|(controllers, _)| controllers.is_empty());
     let Some((_, cgroup)) = v1.or(v2) else { return Vec::new() };
     let mut directories = Vec::new();
-    for mount in mounts.lines().filter_map(Mount::parse) {
+    for mount in Mount::all(&mounts) {
         let is_hierarchy = match v1 {
-            Some(_) => mount.file_system == "cgroup" && names_controller(mount.options),
-            None => mount.file_system == "cgroup2",
+            Some(_) => mount.kind == "cgroup" && names_controller(&mount.superblock_options),
+            None => mount.kind == "cgroup2",
         };
         let Ok(relative) = Path::new(cgroup).strip_prefix(&mount.root) else { continue };
         // A path with `..` belongs to a process outside of its cgroup namespace.
         if is_hierarchy && !relative.components().any(|part| part == Component::ParentDir) {
-            let point = Path::new(mount.point.trim_start_matches('/'));
+            let point = root.join(mount.point.strip_prefix("/").unwrap_or(&mount.point));
             directories.extend(relative.ancestors().map(|ancestor| point.join(ancestor)));
         }
     }
     directories
-}
-
-/// One line of `mountinfo`, see proc_pid_mountinfo(5).
-struct Mount<'a> {
-    /// The cgroup that appears at the mount point.
-    root: String,
-    point: String,
-    file_system: &'a str,
-    /// The superblock options, which name the controllers of a v1 hierarchy.
-    options: &'a str,
-}
-
-impl<'a> Mount<'a> {
-    fn parse(line: &'a str) -> Option<Self> {
-        let (mount, superblock) = line.split_once(" - ")?;
-        let (mut mount, mut superblock) = (mount.split(' '), superblock.split(' '));
-        Some(Self {
-            root: unescape(mount.nth(3)?),
-            point: unescape(mount.next()?),
-            file_system: superblock.next()?,
-            options: superblock.nth(1)?,
-        })
-    }
-}
-
-/// Undoes the kernel's octal escapes. The backslash comes last, so that it starts no new escape.
-fn unescape(path: &str) -> String {
-    let escapes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
-    escapes.iter().fold(path.to_owned(), |path, (escape, plain)| path.replace(escape, plain))
 }
 
 /// Parses a limit. The spellings of "unlimited", `max` and `-1`, are not numbers of this type.

@@ -26,7 +26,7 @@ pub(super) struct FreeMemory {
 impl FreeMemory {
     /// Finds the cgroups in the `proc` and `sys` trees under `root`.
     pub(super) fn under(root: &Path) -> Self {
-        Self { root: root.to_owned(), cgroups: cgroup::memory_directories(root) }
+        Self { root: root.to_owned(), cgroups: cgroup::directories(root, "memory") }
     }
 
     /// The least of all, in bytes. The page cache counts as free. It is 0 without `/proc`.

@@ -24,6 +24,8 @@ pub mod link;
 mod local;
 pub mod mesh;
 pub(crate) mod meter;
+#[doc(hidden)]
+pub mod mounts;
 pub mod net;
 pub mod oneshot;
 mod overlapping_syncs;

@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use millrace_engine::io::mounts::Mount;
 use nix::sys::stat::{major, minor};
 
 use super::host::Host;
@@ -13,69 +14,28 @@ use super::host::Host;
 const BLOCK_DEVICES: &str = "/sys/block";
 const MOUNT_TABLE: &str = "/proc/self/mountinfo";
 
-/// One line of the mount table, as proc_pid_mountinfo(5) describes it.
-#[derive(Debug)]
-pub struct Mount {
-    /// Where it is mounted.
-    pub point: PathBuf,
-    /// The type of the file system.
-    pub kind: String,
-    /// The options of the mount and of its superblock.
-    pub options: Vec<String>,
-    /// The device number, as `major:minor`.
-    number: String,
-    source: String,
+/// The mount that holds `directory`, a resolved path.
+pub fn mount_of(host: &Host, directory: &Path) -> io::Result<Mount> {
+    let table = host.read_bytes(MOUNT_TABLE);
+    let table = table.map_err(|error| io::Error::other(format!("{MOUNT_TABLE}: {error}")))?;
+    // The table also lists mounts that another one hides. The device number tells them apart.
+    let device = fs::metadata(host.join(directory))?.dev();
+    let number = host.is_live().then(|| format!("{}:{}", major(device), minor(device)));
+    Mount::all(&table)
+        .filter(|mount| directory.starts_with(&mount.point))
+        .max_by_key(|it| (Some(&it.device) == number.as_ref(), it.point.as_os_str().len()))
+        .ok_or_else(|| io::Error::other(format!("{MOUNT_TABLE} lists no mount for it")))
 }
 
-impl Mount {
-    /// The mount that holds `directory`, a resolved path.
-    pub fn of(host: &Host, directory: &Path) -> io::Result<Self> {
-        let table = host.read(MOUNT_TABLE);
-        let table = table.map_err(|error| io::Error::other(format!("{MOUNT_TABLE}: {error}")))?;
-        // The table also lists mounts that another one hides. The device number tells them apart.
-        let device = fs::metadata(host.join(directory))?.dev();
-        let number = host.is_live().then(|| format!("{}:{}", major(device), minor(device)));
-        let mounts = table.lines().filter_map(Self::parse);
-        mounts
-            .filter(|mount| directory.starts_with(&mount.point))
-            .max_by_key(|it| (Some(&it.number) == number.as_ref(), it.point.as_os_str().len()))
-            .ok_or_else(|| io::Error::other(format!("{MOUNT_TABLE} lists no mount for it")))
-    }
-
-    fn parse(line: &str) -> Option<Self> {
-        let (mount, superblock) = line.split_once(" - ")?;
-        let mount: Vec<&str> = mount.split(' ').collect();
-        let superblock: Vec<&str> = superblock.split(' ').collect();
-        let (&[_, _, number, _, point, options, ..], &[kind, source, more_options, ..]) =
-            (mount.as_slice(), superblock.as_slice())
-        else {
-            return None;
-        };
-        Some(Self {
-            point: unescape(point).into(),
-            kind: kind.to_owned(),
-            options: options.split(',').chain(more_options.split(',')).map(Into::into).collect(),
-            number: number.to_owned(),
-            source: unescape(source),
-        })
-    }
-
-    /// Its block device and all devices under that one. A file system without a device has none.
-    pub fn devices(&self, host: &Host) -> Vec<BlockDevice> {
-        // btrfs shows a device number of its own, but names a device as its source.
-        let by_source = || {
-            let node = host.resolve(&self.source).ok().filter(|it| it.starts_with("/dev"))?;
-            BlockDevice::at(host, &Path::new("/sys/class/block").join(node.file_name()?))
-        };
-        let by_number = BlockDevice::at(host, &Path::new("/sys/dev/block").join(&self.number));
-        by_number.or_else(by_source).map(|top| top.stack(host)).unwrap_or_default()
-    }
-}
-
-/// Reverses the kernel's escapes in a path of the mount table. The backslash must come last.
-fn unescape(text: &str) -> String {
-    let escapes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
-    escapes.iter().fold(text.to_owned(), |text, (escape, letter)| text.replace(escape, letter))
+/// The block device of `mount` and all devices under it. A file system may have none.
+pub fn devices_under(host: &Host, mount: &Mount) -> Vec<BlockDevice> {
+    // btrfs shows a device number of its own, but names a device as its source.
+    let by_source = || {
+        let node = host.resolve(&mount.source).ok().filter(|it| it.starts_with("/dev"))?;
+        BlockDevice::at(host, &Path::new("/sys/class/block").join(node.file_name()?))
+    };
+    let by_number = BlockDevice::at(host, &Path::new("/sys/dev/block").join(&mount.device));
+    by_number.or_else(by_source).map(|top| top.stack(host)).unwrap_or_default()
 }
 
 /// A whole block device: a disk, or a device-mapper, md or NVMe multipath device on top of others.

@@ -18,7 +18,7 @@ use std::{
 use super::{queue, stable_writes};
 use crate::{
     error::Error,
-    io::{FlushScope, buf::TailBuf, sys},
+    io::{FlushScope, buf::TailBuf, mounts::Mount, sys},
     limits::DIRECT_ALIGNMENT_BYTES,
 };
 
@@ -69,7 +69,7 @@ pub(in crate::io) fn examine(dir: &Path, scratch: &str) -> io::Result<Capabiliti
     let direct = direct? && stable_writes::may_change_in_flight(dir)?;
     let mount = mount_of(dir)?;
     let flush_scope = match &mount {
-        Some(mount) if direct && mount.has_device_flush() => FlushScope::Disk,
+        Some(mount) if direct && has_device_flush(mount) => FlushScope::Disk,
         _ => FlushScope::File,
     };
     let is = |kind| mount.as_ref().is_some_and(|mount| mount.kind == kind);
@@ -124,51 +124,30 @@ fn fits(needed: u64) -> bool {
 const RAMFS_MAGIC: i64 = 0x8584_58f6;
 const ALIGNMENT: u64 = DIRECT_ALIGNMENT_BYTES as u64;
 
-/// One line of `/proc/self/mountinfo`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Mount {
-    kind: String,
-    options: Vec<String>,
-}
-
-impl Mount {
-    /// Whether an fdatasync of a clean file makes all completed direct overwrites durable. The
-    /// power-cut tests show this for ext4 on one device with barriers.
-    ///
-    /// XFS does not qualify. At any moment a reflink copy or deduplication can make the next
-    /// overwrite copy-on-write, and xfs_fsr can move a file's blocks even without reflinks. Only a
-    /// sync of the file itself commits the new block mapping.
-    fn has_device_flush(&self) -> bool {
-        const BREAK_IT: [&str; 4] = ["data=journal", "barrier=0", "nobarrier", "norecovery"];
-        let broken = |option: &String| {
-            BREAK_IT.contains(&option.as_str())
-                || option.starts_with("journal_path=")
-                || option.starts_with("journal_dev=")
-        };
-        self.kind == "ext4" && !self.options.iter().any(broken)
-    }
+/// Whether an fdatasync of a clean file makes all completed direct overwrites durable. The
+/// power-cut tests show this for ext4 on one device with barriers.
+///
+/// XFS does not qualify. At any moment a reflink copy or deduplication can make the next
+/// overwrite copy-on-write, and xfs_fsr can move a file's blocks even without reflinks. Only a
+/// sync of the file itself commits the new block mapping.
+fn has_device_flush(mount: &Mount) -> bool {
+    const BREAK_IT: [&str; 4] = ["data=journal", "barrier=0", "nobarrier", "norecovery"];
+    let broken = |option: &str| {
+        BREAK_IT.contains(&option)
+            || option.starts_with("journal_path=")
+            || option.starts_with("journal_dev=")
+    };
+    mount.kind == "ext4" && !mount.options().any(broken)
 }
 
 fn mount_of(dir: &Path) -> io::Result<Option<Mount>> {
     let device = fs::metadata(dir)?.dev();
     let id = format!("{}:{}", libc::major(device), libc::minor(device));
-    let table = fs::read_to_string("/proc/self/mountinfo")?;
-    Ok(table.lines().find_map(|line| parse_mount(line, &id)))
+    Ok(find_mount(&fs::read("/proc/self/mountinfo")?, &id))
 }
 
-/// Reads a line of the mount table if it is about device `id` (proc(5)).
-fn parse_mount(line: &str, id: &str) -> Option<Mount> {
-    let (place, system) = line.split_once(" - ")?;
-    let mut place = place.split(' ').skip(2);
-    if place.next()? != id {
-        return None;
-    }
-    let mount_options = place.nth(2)?;
-    let mut system = system.split(' ');
-    let kind = system.next()?.to_owned();
-    let super_options = system.nth(1)?;
-    let options = mount_options.split(',').chain(super_options.split(',')).map(str::to_owned);
-    Some(Mount { kind, options: options.collect() })
+fn find_mount(table: &[u8], device: &str) -> Option<Mount> {
+    Mount::all(table).find(|mount| mount.device == device)
 }
 
 /// Opens the flush handle of `dir`, making it durably if it is not there.
@@ -196,11 +175,11 @@ mod tests {
 
     #[test]
     fn a_mount_is_found_by_its_device() {
-        let mount = parse_mount(EXT4, "254:0").expect("the device is there");
+        let mount = find_mount(EXT4.as_bytes(), "254:0").expect("the device is there");
         assert_eq!(mount.kind, "ext4");
-        assert!(mount.has_device_flush());
-        assert_eq!(parse_mount(EXT4, "254:1"), None);
-        assert_eq!(parse_mount("nonsense", "254:0"), None);
+        assert!(has_device_flush(&mount));
+        assert!(find_mount(EXT4.as_bytes(), "254:1").is_none());
+        assert!(find_mount(b"nonsense", "254:0").is_none());
     }
 
     #[test]
@@ -215,8 +194,8 @@ mod tests {
             (EXT4.replace("discard", "data=ordered"), true),
             (EXT4.replace("ext4", "xfs").replace("discard", "logdev=/dev/vdb"), false),
         ] {
-            let mount = parse_mount(&line, "254:0").expect("the device is there");
-            assert_eq!(mount.has_device_flush(), good, "{line}");
+            let mount = find_mount(line.as_bytes(), "254:0").expect("the device is there");
+            assert_eq!(has_device_flush(&mount), good, "{line}");
         }
     }
 }

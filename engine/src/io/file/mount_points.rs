@@ -5,11 +5,11 @@
 #![expect(clippy::disallowed_methods, reason = "the seam itself: it never runs on a shard")]
 
 use std::{
-    ffi::OsString,
     fs, io,
-    os::unix::ffi::OsStringExt,
     path::{self, Component, Path, PathBuf},
 };
+
+use crate::io::mounts::{Mount, unescape};
 
 const FSTAB: &str = "/etc/fstab";
 const SYSTEMD_UNITS: &str = "/etc/systemd/system";
@@ -25,23 +25,14 @@ struct Configured {
     file: PathBuf,
 }
 
-/// A line of `/proc/self/mountinfo`.
-struct Mounted<'a> {
-    /// The device number and the file system's options, which tell btrfs subvolumes apart.
-    file_system: [&'a [u8]; 2],
-    root: PathBuf,
-    point: PathBuf,
-}
-
-impl Mounted<'_> {
-    /// Whether it shows what `outer` has at the same place. systemd makes such a mount for each
-    /// path that a sandboxed service may write, whether or not a volume is there.
-    fn repeats(&self, outer: &Self) -> bool {
-        let below = || self.point.strip_prefix(&outer.point);
-        self.file_system == outer.file_system
-            && self.point != outer.point
-            && below().is_ok_and(|below| outer.root.join(below) == self.root)
-    }
+/// Whether `inner` shows what `outer` has at the same place. systemd makes such a mount for each
+/// path that a sandboxed service may write, whether or not a volume is there.
+fn repeats(inner: &Mount, outer: &Mount) -> bool {
+    let below = || inner.point.strip_prefix(&outer.point);
+    // The options tell btrfs subvolumes apart.
+    (&inner.device, &inner.superblock_options) == (&outer.device, &outer.superblock_options)
+        && inner.point != outer.point
+        && below().is_ok_and(|below| outer.root.join(below) == inner.root)
 }
 
 /// Checks that every volume on the way to `dir`, which need not exist, is mounted. Blocks.
@@ -85,14 +76,10 @@ fn configured(mounted: &[PathBuf]) -> Vec<Configured> {
     all.map(|it| Configured { point: resolve(&it.point, mounted), ..it }).collect()
 }
 
-fn fields(line: &[u8]) -> impl Iterator<Item = &[u8]> {
-    line.split(u8::is_ascii_whitespace).filter(|field| !field.is_empty())
-}
-
 /// See fstab(5). `noauto` and `nofail` make no difference: such a volume is the likeliest to be
 /// missing.
 fn of_fstab_line(line: &[u8]) -> Option<Configured> {
-    let mut fields = fields(line);
+    let mut fields = line.split(u8::is_ascii_whitespace).filter(|field| !field.is_empty());
     let source = fields.next().filter(|it| !it.starts_with(b"#"))?;
     let point = fields.next().filter(|it| it.starts_with(b"/"))?;
     fields.next().filter(|kind| !matches!(*kind, b"swap" | b"ignore"))?;
@@ -119,32 +106,10 @@ fn of_unit(file: PathBuf) -> Option<Configured> {
 
 /// The mount points in `table` (proc_pid_mountinfo(5)) at which a volume is mounted.
 fn mount_points(table: &[u8]) -> Vec<PathBuf> {
-    let all: Vec<_> = table.split(|byte| *byte == b'\n').filter_map(of_mountinfo_line).collect();
-    let volumes = all.iter().filter(|it| !all.iter().any(|outer| it.repeats(outer)));
+    // An `autofs` is an automount that has not been triggered, or has failed.
+    let all: Vec<_> = Mount::all(table).filter(|it| it.kind != "autofs").collect();
+    let volumes = all.iter().filter(|it| !all.iter().any(|outer| repeats(it, outer)));
     volumes.map(|it| it.point.clone()).collect()
-}
-
-fn of_mountinfo_line(line: &[u8]) -> Option<Mounted<'_>> {
-    let mut fields = fields(line);
-    let device = fields.nth(2)?;
-    let root = unescape(fields.next()?);
-    let point = unescape(fields.next()?);
-    fields.find(|it| *it == b"-")?;
-    // An automount that has not been triggered, or has failed.
-    fields.next().filter(|kind| *kind != b"autofs")?;
-    Some(Mounted { file_system: [device, fields.last()?], root, point })
-}
-
-/// Both tables write a space as `\040`, and likewise other bytes.
-fn unescape(mut field: &[u8]) -> PathBuf {
-    let mut bytes = Vec::with_capacity(field.len());
-    while let [first, rest @ ..] = field {
-        let digits = rest.get(..3).filter(|_| *first == b'\\');
-        let escaped = digits.and_then(|it| u8::from_str_radix(str::from_utf8(it).ok()?, 8).ok());
-        bytes.push(escaped.unwrap_or(*first));
-        field = if escaped.is_some() { &rest[3..] } else { rest };
-    }
-    OsString::from_vec(bytes).into()
 }
 
 /// The absolute path without links and `..`. Neither it nor the targets of its links need exist.

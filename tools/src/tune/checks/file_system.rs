@@ -1,9 +1,8 @@
 //! The type and the options of a mount. `apply` changes neither.
 
-use crate::tune::{
-    devices::Mount,
-    finding::{Finding, Status},
-};
+use millrace_engine::io::mounts::Mount;
+
+use crate::tune::finding::{Finding, Status};
 
 /// Options that deserve a finding: their spellings, the status, the advice and the reason.
 const OPTIONS: [(&[&str], Status, &str, &str); 5] = [
@@ -37,7 +36,7 @@ const OPTIONS: [(&[&str], Status, &str, &str); 5] = [
 
 /// The findings about `mount`.
 pub fn check(mount: &Mount) -> Vec<Finding> {
-    let findings = std::iter::once(kind(&mount.kind)).chain(options(&mount.options));
+    let findings = std::iter::once(kind(&mount.kind)).chain(options(mount));
     findings.map(|finding| finding.about(mount.point.to_string_lossy())).collect()
 }
 
@@ -54,8 +53,8 @@ fn kind(name: &str) -> Finding {
     Finding::new("file-system", "ext4 or xfs", reason).found(status, name)
 }
 
-fn options(options: &[String]) -> Vec<Finding> {
-    let find = |names: &[&str]| options.iter().find(|option| names.contains(&option.as_str()));
+fn options(mount: &Mount) -> Vec<Finding> {
+    let find = |names: &[&str]| mount.options().find(|option| names.contains(option));
     let mut findings = Vec::new();
     for (names, status, advice, reason) in OPTIONS {
         let finding = Finding::new("mount-option", advice, reason);

@@ -12,10 +12,10 @@ mod socket_buffers;
 
 use std::path::{self, Path, PathBuf};
 
-use millrace_engine::config::BrokerConfig;
+use millrace_engine::{config::BrokerConfig, io::mounts::Mount};
 
 use super::{
-    devices::{BlockDevice, Mount},
+    devices::{BlockDevice, devices_under, mount_of},
     finding::{Finding, Status},
     host::Host,
 };
@@ -75,7 +75,7 @@ fn data_directories(
     let (mut devices, mut mount_points) = (Vec::new(), Vec::<PathBuf>::new());
     for given in &config.log_dirs {
         let directory = path::absolute(given).and_then(|path| host.resolve_nearest(&path));
-        let located = directory.and_then(|it| Ok((Mount::of(host, &it)?, it)));
+        let located = directory.and_then(|it| Ok((mount_of(host, &it)?, it)));
         let (mount, directory) = match located {
             Ok(located) => located,
             Err(error) => {
@@ -84,7 +84,7 @@ fn data_directories(
                 continue;
             }
         };
-        let stack = mount.devices(host);
+        let stack = devices_under(host, &mount);
         findings.push(location(host, given, &mount, &stack));
         if mount_points.contains(&mount.point) {
             continue;
