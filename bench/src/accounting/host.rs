@@ -9,6 +9,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use procfs_core::{FromRead, Meminfo};
+
 /// Files with one fact each.
 const FILES: [(&str, &str); 5] = [
     ("kernel", "/proc/sys/kernel/osrelease"),
@@ -109,8 +111,7 @@ fn cpu_name(cpuinfo: &str) -> Option<String> {
 
 /// The memory of this host, or the limit of this container if that is lower.
 pub(crate) fn memory_bytes() -> Option<u64> {
-    let total = field(&fs::read_to_string("/proc/meminfo").ok()?, "MemTotal")?;
-    let bytes = total.strip_suffix(" kB")?.parse::<u64>().ok()? << 10;
+    let bytes = Meminfo::from_file("/proc/meminfo").ok()?.mem_total;
     let limit = fs::read_to_string("/sys/fs/cgroup/memory.max").unwrap_or_default();
     Some(limit.trim().parse().map_or(bytes, |limit| bytes.min(limit)))
 }

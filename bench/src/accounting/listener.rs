@@ -7,8 +7,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// State of a listening socket in `/proc/net/tcp`.
-const LISTEN: &str = "0A";
+use procfs_core::{
+    FromReadSI,
+    net::{TcpNetEntries, TcpNetEntry, TcpState},
+};
+
+use super::process::SYSTEM;
 
 /// The process that listens where the first of `servers` (`host:port`, separated by commas) is, if
 /// that is on this host and ours to look at.
@@ -17,16 +21,16 @@ pub fn process_behind(servers: &str) -> Option<u32> {
     let addresses = local_addresses(servers);
     let port = addresses.first()?.port();
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"];
-    let tables = tables.map(|it| fs::read_to_string(it).unwrap_or_default());
-    let sockets = tables.iter().flat_map(|it| it.lines()).filter_map(|it| Socket::parse(it, port));
-    let socket = sockets
-        .filter(|it| {
-            it.address.is_unspecified() || addresses.iter().any(|to| to.ip() == it.address)
-        })
-        .min_by_key(|it| it.address.is_unspecified())?;
+    let tables = tables.into_iter().filter_map(|it| TcpNetEntries::from_file(it, &SYSTEM).ok());
+    let ip = |socket: &TcpNetEntry| socket.local_address.ip().to_canonical();
+    let socket = tables
+        .flat_map(|table| table.0)
+        .filter(|it| it.state == TcpState::Listen && it.local_address.port() == port)
+        .filter(|it| ip(it).is_unspecified() || addresses.iter().any(|to| to.ip() == ip(it)))
+        .min_by_key(|it| ip(it).is_unspecified())?;
     let link = format!("socket:[{}]", socket.inode);
     let owner = processes().find(|(_, path)| holds(path, &link));
-    owner.map(|it| it.0).or_else(|| only_broker_of(socket.user))
+    owner.map(|it| it.0).or_else(|| only_broker_of(socket.uid))
 }
 
 /// The port of the first of `servers`, if that is on this host.
@@ -43,30 +47,6 @@ fn local_addresses(servers: &str) -> Vec<SocketAddr> {
 /// Only an address of this host can be bound.
 fn is_own(address: IpAddr) -> bool {
     std::net::UdpSocket::bind((address, 0)).is_ok()
-}
-
-/// A listening socket.
-struct Socket {
-    address: IpAddr,
-    user: u32,
-    inode: u64,
-}
-
-impl Socket {
-    /// The socket of a line of `/proc/net/tcp`, if it listens on `port`.
-    fn parse(line: &str, port: u16) -> Option<Self> {
-        let row: Vec<_> = line.split_whitespace().collect();
-        let hex = row.get(1).filter(|_| row.len() > 9 && row[3] == LISTEN)?;
-        let hex = hex.strip_suffix(&format!(":{port:04X}"))?;
-        let words =
-            (0..).step_by(8).map_while(|at| u32::from_str_radix(hex.get(at..at + 8)?, 16).ok());
-        let bytes: Vec<u8> = words.flat_map(u32::to_ne_bytes).collect();
-        let address = match <[u8; 4]>::try_from(bytes) {
-            Ok(bytes) => IpAddr::from(bytes),
-            Err(bytes) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_canonical(),
-        };
-        Some(Self { address, user: row[7].parse().ok()?, inode: row[9].parse().ok()? })
-    }
 }
 
 fn processes() -> impl Iterator<Item = (u32, PathBuf)> {

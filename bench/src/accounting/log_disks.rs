@@ -2,11 +2,12 @@
 
 use std::{collections::BTreeMap, fs, os::unix::fs::MetadataExt, path::PathBuf, time::Duration};
 
+use procfs_core::DiskStat;
 use serde::{Deserialize, Serialize};
 
 use super::{
     host::disk_folder,
-    machine::{SECTOR_BYTES, sum},
+    machine::{SECTOR_BYTES, disk_stats},
 };
 
 /// The devices of one host.
@@ -35,14 +36,14 @@ impl LogDisks {
         if self.names.is_empty() {
             return None;
         }
-        self.parse(&fs::read_to_string("/proc/diskstats").ok()?)
+        self.select(&disk_stats(|_| true))
     }
 
-    fn parse(&self, disks: &str) -> Option<DiskSample> {
+    fn select(&self, disks: &[DiskStat]) -> Option<DiskSample> {
         let counters = |name: &String| {
-            let column = |column| sum(disks, column, |it| it == name);
-            let written_bytes = column(9)? * SECTOR_BYTES;
-            let busy = Duration::from_millis(column(12)?);
+            let disk = disks.iter().find(|it| it.name == *name)?;
+            let written_bytes = disk.sectors_written * SECTOR_BYTES;
+            let busy = Duration::from_millis(disk.time_in_progress);
             Some((format!("{}/{name}", self.boot_id), DiskSpent { written_bytes, busy }))
         };
         self.names.iter().map(counters).collect()
@@ -96,8 +97,9 @@ mod tests {
             format!("7 0 {name} 1 2 3 4 5 6 {} 8 9 {} 11\n", sectors * seconds, busy_ms * seconds)
         };
         let disks = [line("loop0", 10, 950), line("vda", 200, 300), line("vdb", 3_000, 1_000)];
+        let disks = disks.map(|line| DiskStat::from_line(&line).expect("as the kernel writes it"));
         let names = names.iter().map(|it| (*it).to_owned()).collect();
-        LogDisks { boot_id: boot_id.to_owned(), names }.parse(&disks.concat())
+        LogDisks { boot_id: boot_id.to_owned(), names }.select(&disks)
     }
 
     #[test]

@@ -2,9 +2,12 @@
 
 use std::{fs, path::Path, time::Duration};
 
+use procfs_core::{
+    CpuTime, DiskStat, FromRead, FromReadSI, KernelStats, Meminfo, net::InterfaceDeviceStatus,
+};
 use serde::{Deserialize, Serialize};
 
-use super::process::TICKS_PER_SECOND;
+use super::process::SYSTEM;
 
 /// Bytes of a sector in `/proc/diskstats`, whatever the disk's own are.
 pub(super) const SECTOR_BYTES: u64 = 512;
@@ -29,16 +32,18 @@ pub struct Machine {
 impl Machine {
     /// Up to now.
     pub fn read() -> Self {
-        let disks = fs::read_to_string("/proc/diskstats").unwrap_or_default();
-        let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
-        let network = fs::read_to_string("/proc/net/dev").unwrap_or_default();
+        let disks = disk_stats(is_disk);
+        let cpus = KernelStats::from_file("/proc/stat", &SYSTEM).ok();
+        let network = InterfaceDeviceStatus::from_file("/proc/net/dev");
+        let interfaces = || network.iter().flat_map(|it| it.0.values());
+        let idle = |cpu: &CpuTime| cpu.idle_duration() + cpu.iowait_duration().unwrap_or_default();
         Self {
-            disk_written_bytes: sum(&disks, 9, is_disk).map(|sectors| sectors * SECTOR_BYTES),
-            disk_flushes: sum(&disks, 18, is_disk),
-            steal: steal(&stat),
-            network_sent_bytes: traffic(&network, 8),
-            network_received_bytes: traffic(&network, 0),
-            idle: idle(&stat),
+            disk_written_bytes: total(disks.iter().map(|it| it.sectors_written * SECTOR_BYTES)),
+            disk_flushes: total(disks.iter().filter_map(|it| it.flushes)),
+            steal: cpus.as_ref().and_then(|it| it.total.steal_duration()),
+            network_sent_bytes: total(interfaces().map(|it| it.sent_bytes)),
+            network_received_bytes: total(interfaces().map(|it| it.recv_bytes)),
+            idle: cpus.iter().flat_map(|it| &it.cpu_time).map(idle).collect(),
         }
     }
 }
@@ -59,29 +64,26 @@ pub(crate) struct DiskActivity {
 impl DiskActivity {
     /// Now.
     pub fn read() -> Self {
-        let read = |path| fs::read_to_string(path).unwrap_or_default();
-        Self::parse(&read("/proc/diskstats"), &read("/proc/meminfo"), is_disk)
+        let dirty_bytes = Meminfo::from_file("/proc/meminfo").map(|it| it.dirty + it.writeback);
+        Self::of(&disk_stats(is_disk), dirty_bytes.unwrap_or(0))
     }
 
-    fn parse(disks: &str, memory: &str, is_disk: fn(&str) -> bool) -> Self {
-        let column = |column| sum(disks, column, is_disk).unwrap_or(0);
-        let kib = |line: &str| {
-            let value = line.strip_prefix("Dirty:").or_else(|| line.strip_prefix("Writeback:"))?;
-            value.split_whitespace().next()?.parse::<u64>().ok()
-        };
+    fn of(disks: &[DiskStat], dirty_bytes: u64) -> Self {
+        let sum = |counter: fn(&DiskStat) -> u64| disks.iter().map(counter).sum::<u64>();
+        let sectors =
+            sum(|it| it.sectors_read + it.sectors_written + it.sectors_discarded.unwrap_or(0));
         Self {
-            moved_bytes: (column(5) + column(9) + column(16)) * SECTOR_BYTES,
-            busy: Duration::from_millis(column(12)),
-            in_flight: column(11),
-            dirty_bytes: memory.lines().filter_map(kib).sum::<u64>() << 10,
+            moved_bytes: sectors * SECTOR_BYTES,
+            busy: Duration::from_millis(sum(|it| it.time_in_progress)),
+            in_flight: sum(|it| it.in_progress),
+            dirty_bytes,
         }
     }
 }
 
 /// The bytes that all disks have read so far.
 pub(crate) fn disk_read_bytes() -> Option<u64> {
-    let disks = fs::read_to_string("/proc/diskstats").ok()?;
-    sum(&disks, 5, is_disk).map(|sectors| sectors * SECTOR_BYTES)
+    total(disk_stats(is_disk).iter().map(|it| it.sectors_read * SECTOR_BYTES))
 }
 
 /// Partitions and what is stacked on disks would count the same bytes again. So would the head of a
@@ -91,73 +93,42 @@ fn is_disk(name: &str) -> bool {
     device.is_ok_and(|path| !path.starts_with("/sys/devices/virtual/nvme-subsystem"))
 }
 
-/// Adds up a column (from 0) of `/proc/diskstats` over real disks; older kernels have fewer.
-pub(super) fn sum(disks: &str, column: usize, is_disk: impl Fn(&str) -> bool) -> Option<u64> {
-    let lines = disks.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let counted = lines.filter(|fields| fields.get(2).is_some_and(|name| is_disk(name)));
-    counted
-        .filter_map(|fields| fields.get(column)?.parse::<u64>().ok())
-        .fold(None, |sum, count| Some(sum.unwrap_or(0) + count))
+/// The counters of the block devices whose names are `wanted`.
+pub(super) fn disk_stats(wanted: impl Fn(&str) -> bool) -> Vec<DiskStat> {
+    let table = fs::read_to_string("/proc/diskstats").unwrap_or_default();
+    let disks = table.lines().filter_map(|line| DiskStat::from_line(line).ok());
+    disks.filter(|disk| wanted(&disk.name)).collect()
 }
 
-fn steal(stat: &str) -> Option<Duration> {
-    time(stat.lines().next()?, 8)
-}
-
-fn idle(stat: &str) -> Vec<Duration> {
-    let cores = stat.lines().skip(1).take_while(|line| line.starts_with("cpu"));
-    cores.filter_map(|line| Some(time(line, 4)? + time(line, 5)?)).collect()
-}
-
-/// Adds up a column (from 0, behind the name) of `/proc/net/dev`.
-fn traffic(network: &str, column: usize) -> Option<u64> {
-    let count = |line: &str| line.split_once(':')?.1.split_whitespace().nth(column)?.parse().ok();
-    network.lines().filter_map(count).reduce(u64::wrapping_add)
-}
-
-fn time(line: &str, column: usize) -> Option<Duration> {
-    let ticks: u64 = line.split_whitespace().nth(column)?.parse().ok()?;
-    Some(Duration::from_millis(ticks * 1_000 / TICKS_PER_SECOND))
+fn total(counters: impl Iterator<Item = u64>) -> Option<u64> {
+    counters.reduce(u64::wrapping_add)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const DISKS: &str = " 254 0 vda 1 2 3 4 5 6 700 8 9 10 11 12 13 14 15 16 17\n \
-                         254 1 vda1 1 2 3 4 5 6 700 8 9 10 11 12 13 14 15 16 17\n \
-                         254 2 vdb 1 2 3 4 5 6 300 8 9 10 11\n";
-
     #[test]
-    fn disks_are_summed_without_their_partitions() {
-        let is_disk = |name: &str| name != "vda1";
-        assert_eq!(sum(DISKS, 9, is_disk), Some(1_000));
-        assert_eq!(sum(DISKS, 18, is_disk), Some(16), "one disk does not count its flushes");
-        assert_eq!(sum(DISKS, 9, |_| false), None);
-    }
-
-    #[test]
-    fn activity_includes_reads_discards_and_write_back() {
-        let memory = "Cached: 1 kB\nDirty:   20 kB\nWriteback: 300 kB\nWritebackTmp: 4000 kB\n";
+    fn activity_includes_reads_and_the_discards_of_kernels_that_count_them() {
+        let lines = [
+            "254 0 vda 1 2 3 4 5 6 700 8 9 10 11 12 13 14 15 16 17",
+            "254 2 vdb 1 2 3 4 5 6 300 8 9 10 11",
+        ];
+        let disks = lines.map(|line| DiskStat::from_line(line).expect("as the kernel writes it"));
         let expected = DiskActivity {
-            moved_bytes: (3 + 700 + 14) * SECTOR_BYTES,
-            busy: Duration::from_millis(10),
-            in_flight: 9,
-            dirty_bytes: 320 << 10,
+            moved_bytes: (3 + 700 + 14 + 3 + 300) * SECTOR_BYTES,
+            busy: Duration::from_millis(20),
+            in_flight: 18,
+            dirty_bytes: 7,
         };
-        assert_eq!(DiskActivity::parse(DISKS, memory, |name| name == "vda"), expected);
+        assert_eq!(DiskActivity::of(&disks, 7), expected);
     }
 
     #[test]
-    fn stolen_time_is_the_eighth_counter() {
-        let stat = "cpu  1 2 3 4 5 6 7 250 0 0\ncpu0 1 2 3 4 5 6 7 8 0 0\n";
-        assert_eq!(steal(stat), Some(Duration::from_millis(2_500)));
-        assert_eq!(idle(stat), [Duration::from_millis(90)]);
-    }
-
-    #[test]
-    fn interfaces_are_summed() {
-        let network = " face |bytes\n  lo:10 1 0 0 0 0 0 0 20 1\neth0: 1 1 0 0 0 0 0 0 2 1\n";
-        assert_eq!((traffic(network, 0), traffic(network, 8)), (Some(11), Some(22)));
+    fn this_host_has_counters_and_no_disk_has_none() {
+        let machine = Machine::read();
+        assert!(machine.steal.is_some() && !machine.idle.is_empty(), "{machine:?}");
+        assert!(machine.network_sent_bytes.and(machine.network_received_bytes).is_some());
+        assert_eq!(total(disk_stats(|_| false).iter().map(|it| it.sectors_written)), None);
     }
 }

@@ -3,10 +3,20 @@
 use std::{fs, ops::Add, time::Duration};
 
 use nix::{time::clock_getcpuclockid, unistd::Pid};
+use procfs_core::{
+    ExplicitSystemInfo, FromRead,
+    process::{Stat, Status},
+};
 use serde::{Deserialize, Serialize};
 
-/// Clock ticks per second in `/proc`: fixed in the kernel's interface to user space.
-pub(super) const TICKS_PER_SECOND: u64 = 100;
+/// What the parsers of `/proc` must know. The length of a tick is fixed in the kernel's interface
+/// to user space. Nothing that we read is counted in pages or from the boot.
+pub(super) const SYSTEM: ExplicitSystemInfo = ExplicitSystemInfo {
+    ticks_per_second: 100,
+    is_little_endian: cfg!(target_endian = "little"),
+    page_size: 0,
+    boot_time_secs: 0,
+};
 
 /// What a process has used up to a moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,11 +39,9 @@ impl Usage {
     }
 
     fn read(process: &str, pid: Pid) -> Option<Self> {
-        let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-        let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
-        // The clock counts the same time as `stat`, but in nanoseconds and not in ticks.
-        let exact = clock_getcpuclockid(pid).and_then(|clock| clock.now()).map(Duration::from);
-        Some(Self { cpu: exact.ok().or_else(|| cpu(&stat))?, rss_bytes: rss_bytes(&status)? })
+        let rss_kib = Status::from_file(format!("/proc/{process}/status")).ok()?.vmrss?;
+        let cpu = clock_getcpuclockid(pid).and_then(|clock| clock.now()).ok()?;
+        Some(Self { cpu: cpu.into(), rss_bytes: rss_kib << 10 })
     }
 }
 
@@ -50,8 +58,7 @@ impl Add for Usage {
 pub fn tree(root: u32) -> Vec<u32> {
     let with_parent = |entry: fs::DirEntry| {
         let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
-        let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
-        Some((pid, stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()?))
+        Some((pid, Stat::from_file(entry.path().join("stat")).ok()?.ppid.cast_unsigned()))
     };
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let (mut others, mut tree) = (entries.filter_map(with_parent).collect::<Vec<_>>(), vec![root]);
@@ -69,45 +76,19 @@ pub(crate) fn command_line(pid: u32) -> Vec<String> {
 
 /// How often the kernel took the CPU from one of the living threads of `pid`, or one gave it up.
 pub(crate) fn context_switches(pid: u32) -> Option<u64> {
-    let threads = fs::read_dir(format!("/proc/{pid}/task")).ok()?;
-    let statuses =
-        threads.filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("status")).ok());
-    Some(statuses.map(|status| switches(&status)).sum())
+    let counts = |it: Status| [it.voluntary_ctxt_switches, it.nonvoluntary_ctxt_switches];
+    threads(pid).flat_map(counts).flatten().reduce(Add::add)
 }
 
 /// The CPUs on which any thread of `pid` may run, with repetitions.
 pub(crate) fn allowed_cpus(pid: u32) -> Vec<usize> {
+    let ranges = threads(pid).filter_map(|it| it.cpus_allowed_list).flatten();
+    ranges.flat_map(|(first, last)| first as usize..=last as usize).collect()
+}
+
+fn threads(pid: u32) -> impl Iterator<Item = Status> {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-    let statuses = threads.filter_map(|it| fs::read_to_string(it.path().join("status")).ok());
-    statuses.flat_map(|it| cpu_list(&it)).collect()
-}
-
-fn cpu_list(status: &str) -> Vec<usize> {
-    let range = |text: &str| {
-        let (first, last) = text.split_once('-').unwrap_or((text, text));
-        Some(first.parse::<usize>().ok()?..=last.parse().ok()?)
-    };
-    let list = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
-    list.unwrap_or_default().trim().split(',').filter_map(range).flatten().collect()
-}
-
-fn switches(status: &str) -> u64 {
-    let counted = status.lines().filter_map(|line| line.split_once("voluntary_ctxt_switches:"));
-    counted.filter_map(|(_, count)| count.trim().parse::<u64>().ok()).sum()
-}
-
-/// Fields 14 and 15 of `stat`, counted behind the name, which may hold spaces and parentheses.
-fn cpu(stat: &str) -> Option<Duration> {
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
-    let user: u64 = fields.next()?.parse().ok()?;
-    let system: u64 = fields.next()?.parse().ok()?;
-    Some(Duration::from_millis((user + system) * 1_000 / TICKS_PER_SECOND))
-}
-
-fn rss_bytes(status: &str) -> Option<u64> {
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    Some(kib * 1024)
+    threads.filter_map(|it| Status::from_file(it.path().join("status")).ok())
 }
 
 #[cfg(test)]
@@ -122,16 +103,11 @@ mod tests {
 
     #[test]
     fn reads_what_the_kernel_writes() {
-        let stat = "7 (a) b) S 1 7 7 0 -1 4194560 100 0 0 0 150 50 0 0 20 0 3 0 100 1 2";
-        assert_eq!(cpu(stat), Some(Duration::from_secs(2)));
-        assert_eq!(rss_bytes("Name:\ta\nVmRSS:\t  2048 kB\n"), Some(2 << 20));
         assert!(Usage::own().is_some_and(|usage| usage.rss_bytes > 0));
         assert_eq!(Usage::of(u32::MAX), None);
         let (own, parent) = (std::process::id(), std::os::unix::process::parent_id());
         assert!(tree(parent).contains(&own) && !tree(own).contains(&parent));
-        let status = "voluntary_ctxt_switches:\t7\nnonvoluntary_ctxt_switches:\t3\n";
-        assert_eq!(cpu_list("Cpus_allowed_list:\t0-2,5\n"), [0, 1, 2, 5]);
-        assert_eq!(switches(status), 10);
+        assert!(!allowed_cpus(own).is_empty());
         assert!(context_switches(std::process::id()).is_some_and(|count| count > 0));
     }
 }
