@@ -19,6 +19,8 @@ mod work;
 
 use std::fmt;
 
+use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
+
 pub(crate) use self::impairment::Impairment;
 pub(crate) use self::limit_use::Limit;
 pub use self::limit_use::LimitUse;
@@ -88,48 +90,16 @@ impl fmt::Display for TopicId {
     }
 }
 
-/// The digits of base64url (RFC 4648, section 5).
-const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
 /// The UUID in the text that [`uuid_text`] makes of it; `None` for any other text.
 #[must_use]
 pub fn parse_uuid(text: &str) -> Option<[u8; 16]> {
-    let mut value: u128 = 0;
-    for (at, digit) in text.bytes().enumerate() {
-        let digit = DIGITS.iter().position(|known| *known == digit)?;
-        let digit = u128::try_from(digit).ok()?;
-        // The last of 22 digits has two bits of the UUID and four that are zero.
-        value = match at {
-            0..21 => value << 6 | digit,
-            21 => value << 2 | digit >> 4,
-            _ => return None,
-        };
-    }
-    let uuid = value.to_be_bytes();
-    (uuid_text(&uuid) == text).then_some(uuid)
+    BASE64_URL_SAFE_NO_PAD.decode(text).ok()?.try_into().ok()
 }
 
 /// The 22 characters of base64url by which Kafka shows a UUID.
 #[must_use]
 pub fn uuid_text(uuid: &[u8; 16]) -> String {
-    let mut out = String::with_capacity(22);
-    for chunk in uuid.chunks(3) {
-        let bits = chunk.iter().fold(0_u32, |bits, byte| bits << 8 | u32::from(*byte));
-        let bits = bits << (8 * (3 - chunk.len()));
-        for digit in 0..=chunk.len() {
-            let value = (bits >> (18 - 6 * digit)) & 63;
-            let digit = usize::try_from(value).ok().and_then(|value| DIGITS.get(value));
-            out.push(char::from(*digit.expect("six bits")));
-        }
-    }
-    out
-}
-
-/// A UUID in its usual text: 32 hexadecimal digits, in groups of 8, 4, 4, 4 and 12.
-#[must_use]
-pub fn hyphenated_uuid(uuid: &[u8; 16]) -> String {
-    let digits = format!("{:032x}", u128::from_be_bytes(*uuid));
-    [0..8, 8..12, 12..16, 16..20, 20..32].map(|part| &digits[part]).join("-")
+    BASE64_URL_SAFE_NO_PAD.encode(uuid)
 }
 
 /// Index of a partition in its topic, from 0.

@@ -46,6 +46,7 @@ pub fn write_log(
 
 #[cfg(test)]
 mod tests {
+    use base64::{Engine, prelude::BASE64_STANDARD};
     use hdrhistogram::{
         Histogram,
         serialization::{
@@ -68,24 +69,9 @@ mod tests {
             IntervalLogIterator::new(&bytes).map(|it| it.expect("sound")).collect();
         let Some(LogEntry::Interval(found)) = entries.last() else { panic!("{entries:?}") };
         assert_eq!((found.start_timestamp(), found.duration()), (second, second * 2));
-        let coded = from_base64(found.encoded_histogram());
+        let coded = BASE64_STANDARD.decode(found.encoded_histogram()).expect("base64");
         let read: Histogram<u64> =
             Deserializer::new().deserialize(&mut coded.as_slice()).expect("a histogram");
         assert_eq!(read, latencies.histogram);
-    }
-
-    /// The log keeps histograms in base64.
-    fn from_base64(text: &str) -> Vec<u8> {
-        const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-        let value = |letter| LETTERS.iter().position(|it| *it == letter);
-        let digits: Vec<usize> = text.bytes().filter_map(value).collect();
-        digits
-            .chunks(4)
-            .flat_map(|four| {
-                let word = (0..4).fold(0, |word, at| word << 6 | four.get(at).unwrap_or(&0));
-                let [_, bytes @ ..] = u32::try_from(word).expect("24 bits").to_be_bytes();
-                bytes.into_iter().take(four.len() - 1)
-            })
-            .collect()
     }
 }

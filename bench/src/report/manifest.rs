@@ -38,7 +38,7 @@ pub fn of(run: &RunResult, number: Option<usize>, views: &[TargetView<'_>]) -> E
     );
     let clocks = summary::clocks(run).collect();
     facts.extend(pairs(&clocks));
-    let command: Vec<_> = manifest.command.iter().map(|word| quoted(word)).collect();
+    let command = shlex::try_join(manifest.command.iter().map(String::as_str)).unwrap_or_default();
     let own = views.iter().filter(|it| std::ptr::eq(it.run, run));
     // The points of a sweep differ in some settings, which the tables name.
     let shared = |of: fn(&TargetResult) -> &BTreeMap<String, String>| {
@@ -55,7 +55,7 @@ pub fn of(run: &RunResult, number: Option<usize>, views: &[TargetView<'_>]) -> E
     element("div")
         .with("class", "manifest")
         .children(title)
-        .child(element("pre").child(element("code").text(command.join(" "))))
+        .child(element("pre").child(element("code").text(command)))
         .child(list(facts.into_iter()))
         .children(preheat::rows(run).map(|it| table(&it)))
         .child(folded(
@@ -90,30 +90,4 @@ fn list<'t>(facts: impl Iterator<Item = (&'t str, &'t str)>) -> Element {
 
 fn folded(title: &str, inside: Element) -> Element {
     element("details").child(element("summary").text(title)).child(inside)
-}
-
-/// A word as a shell takes it.
-fn quoted(word: &str) -> String {
-    let plain = |letter: char| letter.is_alphanumeric() || "-_./:=,@%+".contains(letter);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', "'\\''"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_command_can_be_pasted_into_a_shell() {
-        for (word, pasted) in [
-            ("--rate=2e4", "--rate=2e4"),
-            ("", "''"),
-            ("a b", "'a b'"),
-            ("it's; rm", "'it'\\''s; rm'"),
-        ] {
-            assert_eq!(quoted(word), pasted);
-        }
-    }
 }

@@ -9,6 +9,7 @@ use hyper::{
     body::Bytes,
     header::{self, HeaderName, HeaderValue},
 };
+use percent_encoding::percent_decode_str;
 use tokio::sync::oneshot;
 
 use super::Site;
@@ -94,17 +95,7 @@ impl Request<'_> {
     pub(crate) fn parameter(&self, name: &str) -> String {
         let mut pairs = self.query.split('&').filter_map(|pair| pair.split_once('='));
         let value = pairs.find(|(key, _)| *key == name).map_or("", |(_, value)| value);
-        let mut pieces = value.split('%');
-        let mut bytes = Vec::from(pieces.next().unwrap_or_default());
-        for piece in pieces {
-            let decoded = piece
-                .split_at_checked(2)
-                .and_then(|(digits, rest)| Some((u8::from_str_radix(digits, 16).ok()?, rest)));
-            let (byte, rest) = decoded.unwrap_or((b'%', piece));
-            bytes.push(byte);
-            bytes.extend(rest.bytes());
-        }
-        String::from_utf8_lossy(&bytes).into_owned()
+        percent_decode_str(value).decode_utf8_lossy().into_owned()
     }
 }
 

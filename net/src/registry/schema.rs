@@ -161,6 +161,5 @@ impl Schema {
 }
 
 pub(super) fn parse_guid(text: &str) -> Option<u128> {
-    let digits = text.replace('-', "");
-    u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32)
+    uuid::Uuid::try_parse(text).ok().map(|it| it.as_u128())
 }

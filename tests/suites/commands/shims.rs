@@ -328,6 +328,6 @@ fn scripts_name_their_program_by_an_absolute_path() {
         command.current_dir(&top).env("PATH", top.join("opt"));
         assert!(finish(command, "").status.success());
         let script = fs::read_to_string(top.join("bin/kafka-topics.sh")).expect("written");
-        assert!(script.contains(&format!("exec '{}/opt/broker' ", top.display())), "{script}");
+        assert!(script.contains(&format!("exec {}/opt/broker ", top.display())), "{script}");
     }
 }

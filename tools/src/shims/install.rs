@@ -142,16 +142,10 @@ fn write(path: &Path, script: &[u8]) -> io::Result<()> {
 }
 
 fn script(program: &Path, tool: &Tool) -> Vec<u8> {
-    let mut script = format!("#!/bin/sh\n{MARK}\nexec '").into_bytes();
-    for &byte in program.as_os_str().as_bytes() {
-        match byte {
-            // Nothing else means anything between single quotes.
-            b'\'' => script.extend_from_slice(b"'\\''"),
-            byte => script.push(byte),
-        }
-    }
-    script.extend_from_slice(format!("' {} \"$@\"\n", tool.name).as_bytes());
-    script
+    let program = shlex::bytes::try_quote(program.as_os_str().as_bytes());
+    let before = format!("#!/bin/sh\n{MARK}\nexec ");
+    let after = format!(" {} \"$@\"\n", tool.name);
+    [before.as_bytes(), &program.expect("a path has no NUL"), after.as_bytes()].concat()
 }
 
 #[cfg(test)]
@@ -164,6 +158,6 @@ mod tests {
         let script = script(Path::new("/it's here/millrace"), tool);
         let last = String::from_utf8(script).expect("text");
         let last = last.lines().last().expect("three lines");
-        assert_eq!(last, format!("exec '/it'\\''s here/millrace' {} \"$@\"", tool.name));
+        assert_eq!(last, format!("exec \"/it's here/millrace\" {} \"$@\"", tool.name));
     }
 }

@@ -9,7 +9,7 @@ use super::{
     },
     Context, Gathering, GivenId, Group,
 };
-use crate::{coordination::Ticket, limits::GROUP_MEMBER_ID_PREFIX_BYTES, types::hyphenated_uuid};
+use crate::{coordination::Ticket, limits::GROUP_MEMBER_ID_PREFIX_BYTES};
 
 impl Group {
     /// Joins, or refuses. The ticket is answered when the next generation is made, or at once where
@@ -38,7 +38,7 @@ impl Group {
         }
         let new_id = |prefix: &str| {
             let prefix = &prefix[..prefix.floor_char_boundary(GROUP_MEMBER_ID_PREFIX_BYTES)];
-            format!("{prefix}-{}", hyphenated_uuid(&fresh_id))
+            format!("{prefix}-{}", uuid::Uuid::from_bytes(fresh_id))
         };
         match &join.instance_id {
             None if join.member_id.is_empty() => {

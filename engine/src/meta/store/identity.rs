@@ -93,15 +93,15 @@ pub(in crate::meta) fn checked_body<'a>(magic: &str, bytes: &'a [u8]) -> Result<
 
 /// A random UUID (version 4) from 16 random bytes, or `None` where Kafka would not use it: its
 /// text must not start with a dash, which command lines take for a flag.
-pub(crate) fn uuid(mut random: [u8; 16]) -> Option<[u8; 16]> {
-    random[6] = (random[6] & 0x0f) | 0x40;
-    random[8] = (random[8] & 0x3f) | 0x80;
-    (!uuid_text(&random).starts_with('-')).then_some(random)
+pub(crate) fn uuid(random: [u8; 16]) -> Option<[u8; 16]> {
+    let uuid = uuid::Builder::from_random_bytes(random).into_uuid().into_bytes();
+    (!uuid_text(&uuid).starts_with('-')).then_some(uuid)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::parse_uuid;
 
     #[test]
     fn text_and_back_and_every_flipped_bit_is_found() {
@@ -128,6 +128,10 @@ mod tests {
         let bytes: [u8; 16] = std::array::from_fn(|at| u8::try_from(at * 17).expect("small"));
         assert_eq!(uuid_text(&bytes), "ABEiM0RVZneImaq7zN3u_w");
         assert_eq!(uuid_text(&[0; 16]), "AAAAAAAAAAAAAAAAAAAAAA");
+        assert_eq!(parse_uuid("ABEiM0RVZneImaq7zN3u_w"), Some(bytes));
+        for end in ["_x", "/w", "_w==", "_wA", ""] {
+            assert_eq!(parse_uuid(&format!("ABEiM0RVZneImaq7zN3u{end}")), None, "{end}");
+        }
         assert_eq!(uuid([0xfb; 16]), None);
         assert_eq!(uuid([0; 16]).map(|id| (id[6], id[8])), Some((0x40, 0x80)));
     }

@@ -24,12 +24,7 @@ impl fmt::Display for SchemaId {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Number(id) => id.fmt(out),
-            Self::Guid(guid) => {
-                let digits = format!("{guid:032x}");
-                out.write_str(
-                    &[0..8, 8..12, 12..16, 16..20, 20..32].map(|it| &digits[it]).join("-"),
-                )
-            }
+            Self::Guid(guid) => uuid::Uuid::from_u128(*guid).fmt(out),
         }
     }
 }
