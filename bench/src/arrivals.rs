@@ -89,7 +89,7 @@ impl Arrivals {
     pub fn of_producer(&self, producer: u32) -> impl Iterator<Item = Duration> + '_ {
         let mut random = match self.shape {
             Shape::Poisson { seed, .. } => {
-                Random::new(Random::new(seed ^ u64::from(producer)).draw())
+                Random::new(Random::new(seed ^ u64::from(producer)).bits())
             }
             _ => Random::new(0),
         };

@@ -17,7 +17,7 @@ pub fn median(values: &[f64], seed: u64) -> Option<Estimate> {
         return None;
     }
     let mut random = Random::new(seed);
-    let mut any = |_| values[usize::try_from(random.draw() >> 32).unwrap_or(0) % values.len()];
+    let mut any = |_| values[usize::try_from(random.bits() >> 32).unwrap_or(0) % values.len()];
     let medians = (0..DRAWS).map(|_| Spread::of((0..values.len()).map(&mut any)).median);
     let mut medians: Vec<f64> = medians.collect();
     medians.sort_by(f64::total_cmp);

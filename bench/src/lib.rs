@@ -25,7 +25,6 @@ pub mod preflight;
 mod product;
 pub mod quantity;
 mod queue;
-mod random;
 mod recording;
 mod records;
 pub mod report;
@@ -42,3 +41,5 @@ pub mod target;
 pub mod templates;
 mod topic;
 mod transactions;
+
+use millrace_engine::random;

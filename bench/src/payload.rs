@@ -106,7 +106,7 @@ impl Payload {
         let mut noise = Vec::with_capacity(NOISE_BYTES + size_bytes + 8);
         let mut random = Random::new(run.into());
         while noise.len() < NOISE_BYTES + size_bytes {
-            noise.extend_from_slice(&random.draw().to_le_bytes());
+            noise.extend_from_slice(&random.bits().to_le_bytes());
         }
         let covered = *noise.first_chunk().expect("there is more noise than that");
         Self { run, noise, size_bytes, at: 0, covered }

@@ -34,6 +34,8 @@ mod planted;
 #[cfg(feature = "fake-io")]
 pub mod planted;
 pub mod quota;
+#[doc(hidden)]
+pub mod random;
 mod released;
 mod replica;
 pub mod shard;

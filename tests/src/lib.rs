@@ -32,7 +32,7 @@ pub mod pki;
 pub mod port;
 pub mod power;
 pub mod proxy;
-pub mod random;
+pub use millrace_engine::random;
 pub mod reaction;
 pub mod ready;
 pub mod registry;

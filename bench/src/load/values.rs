@@ -65,7 +65,7 @@ impl Values {
                 &letters[last.clone()]
             }
             Self::Drawn(text, parts, random) => {
-                let at = usize::try_from(random.draw() % parts.len() as u64);
+                let at = usize::try_from(random.bits() % parts.len() as u64);
                 &text[parts[at.expect("below a length")].clone()]
             }
             Self::Counted(text) => {
@@ -117,7 +117,7 @@ pub fn key(options: PerfOptions, number: u64) -> Option<String> {
         KeyDistribution::None => return None,
         KeyDistribution::Range => number,
         KeyDistribution::Random => {
-            Random::new(Random::new(options.random_seed.cast_unsigned()).draw() ^ number).draw()
+            Random::new(Random::new(options.random_seed.cast_unsigned()).bits() ^ number).bits()
         }
     };
     Some(drawn.checked_rem(options.record_key_range?)?.to_string())

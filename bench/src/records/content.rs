@@ -24,13 +24,13 @@ pub fn append(
     match content {
         Content::Random => {
             while ((out.len() - start) as f64) < length as f64 * random_ratio {
-                out.extend_from_slice(&random.draw().to_le_bytes());
+                out.extend_from_slice(&random.bits().to_le_bytes());
             }
         }
         Content::Letters => {
             while out.len() < end {
                 // Eight letters use 38 of the 64 bits, so all letters are equally likely.
-                let mut drawn = random.draw();
+                let mut drawn = random.bits();
                 for _ in 0..8 {
                     out.push(b'A' + (drawn % 26).to_le_bytes()[0]);
                     drawn /= 26;
@@ -50,10 +50,10 @@ fn pick(words: &[&'static str], random: &mut Random) -> &'static str {
 fn order(length: usize, random: &mut Random) -> String {
     const NOTE: &str = ",\"note\":\"";
     let room = length.saturating_sub(NOTE.len() + 2);
-    let mut text = format!("{{\"id\":{}", random.draw() % 1_000_000_000);
+    let mut text = format!("{{\"id\":{}", random.bits() % 1_000_000_000);
     let fields = [
-        format!(",\"time\":{}", 1_800_000_000_000 + random.draw() % 86_400_000),
-        format!(",\"customer\":\"{:016x}\"", random.draw()),
+        format!(",\"time\":{}", 1_800_000_000_000 + random.bits() % 86_400_000),
+        format!(",\"customer\":\"{:016x}\"", random.bits()),
         format!(",\"status\":\"{}\"", pick(&STATES, random)),
         format!(",\"country\":\"{}\"", pick(&COUNTRIES, random)),
     ];

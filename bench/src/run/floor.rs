@@ -280,7 +280,7 @@ impl WrittenFile {
 
     fn filled(file: File, is_direct: bool, length: usize) -> io::Result<Self> {
         let mut random = Random::new(0);
-        let words = std::iter::repeat_with(|| random.draw().to_le_bytes());
+        let words = std::iter::repeat_with(|| random.bits().to_le_bytes());
         let noise = words.flatten().take(WRITE_BYTES + BLOCK_BYTES).collect();
         let mut file = Self { file, is_direct, length, position: 0, noise };
         file.commit(length)?;

@@ -70,7 +70,7 @@ fn invent(
     unique: Option<&(Path, Placeholder)>,
     draw: &mut Draw,
 ) -> Parsed<String> {
-    let json = encoder.invent(&mut || draw.random.draw())?;
+    let json = encoder.invent(&mut || draw.random.bits())?;
     let Some((path, placeholder)) = unique else { return Ok(json) };
     let mut document = serde_json::from_str(&json).map_err(|error| error.to_string())?;
     let field =

@@ -8,6 +8,8 @@ use std::{
     ops::Range,
 };
 
+use uuid::{Uuid, fmt::Hyphenated};
+
 use crate::random::Random;
 
 /// More records than a load has.
@@ -16,9 +18,6 @@ const INDEX_END: u64 = 1 << 40;
 /// The first ID of a load. All IDs have sixteen digits, and JavaScript reads them exactly.
 const FIRST_IDS: Range<u64> = 1_000_000_000_000_000..9_000_000_000_000_000;
 const ID_DIGITS: usize = 16;
-
-const UUID_LENGTH: usize = 36;
-const DASHES: [usize; 4] = [8, 13, 18, 23];
 
 /// The bits of a UUID's second half that follow its variant.
 const LOW_BITS: u64 = (1 << 62) - 1;
@@ -31,7 +30,7 @@ pub struct Identity {
 }
 
 fn mix(number: u64) -> u64 {
-    Random::new(number).draw()
+    Random::new(number).bits()
 }
 
 impl Identity {
@@ -52,15 +51,8 @@ impl Identity {
     pub(super) fn push_uuid(self, index: u64, kind: u64, out: &mut String) {
         let high = mix(mix(self.secret ^ kind) ^ index) & !0xf000 | 0x4000;
         let low = (index ^ mix(self.secret ^ high)) & LOW_BITS | 1 << 63;
-        let mut bits = u128::from(high) << 64 | u128::from(low);
-        for at in 0..UUID_LENGTH {
-            if DASHES.contains(&at) {
-                out.push('-');
-            } else {
-                out.push(char::from(b"0123456789abcdef"[(bits >> 124) as usize]));
-                bits <<= 4;
-            }
-        }
+        let uuid = Uuid::from_u64_pair(high, low).hyphenated();
+        out.push_str(uuid.encode_lower(&mut [0; Hyphenated::LENGTH]));
     }
 
     /// The index of the record whose UUID or ID is anywhere in `bytes`. An ID may also be a
@@ -71,7 +63,8 @@ impl Identity {
             numbers.filter_map(|it| self.of_id(str::from_utf8(it).ok()?.parse().ok()?)).next()
         };
         let binary = || self.of_id(u64::from_be_bytes(bytes.try_into().ok()?));
-        let uuid = bytes.windows(UUID_LENGTH).find_map(|it| self.of_uuid(it));
+        let mut candidates = bytes.windows(Hyphenated::LENGTH).filter(|it| it[8] == b'-');
+        let uuid = candidates.find_map(|it| self.of_uuid(it));
         uuid.or_else(written).or_else(binary)
     }
 
@@ -80,16 +73,7 @@ impl Identity {
     }
 
     fn of_uuid(self, text: &[u8]) -> Option<u64> {
-        if DASHES.iter().any(|at| text[*at] != b'-') {
-            return None;
-        }
-        let mut digits = text.iter().filter(|it| **it != b'-').map(|it| char::from(*it));
-        let mut half = || {
-            (0..16).try_fold(0_u64, |bits, _| {
-                Some(bits << 4 | u64::from(digits.next()?.to_digit(16)?))
-            })
-        };
-        let high = half()?;
-        Some((half()? ^ mix(self.secret ^ high)) & LOW_BITS).filter(|index| *index < INDEX_END)
+        let (high, low) = Uuid::try_parse_ascii(text).ok()?.as_u64_pair();
+        Some((low ^ mix(self.secret ^ high)) & LOW_BITS).filter(|index| *index < INDEX_END)
     }
 }

@@ -64,7 +64,7 @@ impl Record {
 
 fn draw(identity: Identity, seed: u64, index: u64) -> Draw {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let random = Random::new(Random::new(seed).draw() ^ index);
+    let random = Random::new(Random::new(seed).bits() ^ index);
     Draw { identity, index, now, random, is_check: false }
 }
 

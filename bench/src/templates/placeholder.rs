@@ -110,7 +110,7 @@ impl Placeholder {
                 let span = u128::from(most.abs_diff(*least));
                 let above = match draw.is_check {
                     true => span * u128::from(draw.index % 2),
-                    false => (u128::from(draw.random.draw()) * (span + 1)) >> 64,
+                    false => (u128::from(draw.random.bits()) * (span + 1)) >> 64,
                 };
                 return push_number(i128::from(*least) + above.cast_signed(), *decimals, out);
             }

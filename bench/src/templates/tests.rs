@@ -21,10 +21,10 @@ fn plain(text: &str, index: u64) -> String {
 fn a_unique_value_leads_back_to_its_record_and_only_in_its_own_load() {
     let mut random = Random::new(1);
     for _ in 0..2_000 {
-        let [own, other] = [random.draw(), random.draw()].map(Identity::new);
-        let index = random.draw() >> (24 + random.below(40));
+        let [own, other] = [random.bits(), random.bits()].map(Identity::new);
+        let index = random.bits() >> (24 + random.below(40));
         let mut uuid = String::new();
-        own.push_uuid(index, random.draw(), &mut uuid);
+        own.push_uuid(index, random.bits(), &mut uuid);
         assert!(uuid.len() == 36 && &uuid[14..15] == "4" && "89ab".contains(&uuid[19..20]));
         let id = own.id(index);
         assert!(id < 1 << 53);

@@ -198,7 +198,7 @@ fn garbage_on_a_peer_port_and_peer_frames_on_a_client_port_close_only_their_conn
     let mut cluster = Cluster::start_steady(&[]);
     cluster.create_topic("kept", &[&[1, 2, 3]], &[]);
     let before = cluster.wait_for_isr("kept", &[1, 2, 3]);
-    let noise = Random::new(21).bytes(200);
+    let noise = Random::new(21).noise(200);
     let mut flipped = peer_frame(1, &noise);
     flipped[20] ^= 1;
     let too_long = [1, u32::MAX, u32::MAX, 0].map(u32::to_le_bytes).concat();

@@ -47,14 +47,14 @@ fn random_bytes_are_survived() {
         let mut random = Random::new(SEED);
         for _ in 0..3_000 {
             let length = random.below(4_000);
-            send_alone(address, &random.bytes(length));
+            send_alone(address, &random.noise(length));
         }
         // The same as the body of a request that is well formed up to there.
         for _ in 0..3_000 {
             let (key, version) = (random.below(76), random.below(19));
             let (key, version) = (i16::try_from(key), i16::try_from(version));
             let length = random.below(400);
-            let body = random.bytes(length);
+            let body = random.noise(length);
             let (key, version) = (key.expect("below 76"), version.expect("below 19"));
             send_alone(address, &wire::request(key, version, 7, &body));
         }
@@ -195,7 +195,7 @@ fn readers_that_never_read_are_survived() {
         let mut random = Random::new(SEED);
         let mut link = Connection::open(address).expect("it accepts");
         for _ in 0..40 {
-            let value = random.bytes(100_000);
+            let value = random.noise(100_000);
             link.produce("bystander", 1, &value).expect("acknowledged");
         }
         let mut fetch = Writer::default();
@@ -228,7 +228,7 @@ fn write_records(broker: &Broker, batches: usize) -> Connection {
 
 /// One more batch of "records".
 fn write_record(link: &mut Connection) {
-    let value = Random::new(SEED).bytes(VALUE_BYTES);
+    let value = Random::new(SEED).noise(VALUE_BYTES);
     link.produce("records", 0, &value).expect("acknowledged");
 }
 

@@ -49,7 +49,7 @@ fn start(options: Options) -> (Broker, impl Fn(&str) -> f64) {
 
 /// Text that gzip shrinks by a quarter, and lz4 not at all.
 fn text(bytes: usize) -> String {
-    Random::new(1).bytes(bytes).into_iter().map(|byte| char::from(b'0' + byte % 64)).collect()
+    Random::new(1).noise(bytes).into_iter().map(|byte| char::from(b'0' + byte % 64)).collect()
 }
 
 /// A Produce request for "load" with one record of 1 MB.

@@ -15,6 +15,9 @@ const HOMES: &[(&str, &[&str])] = &[
     ("rkyv", &["engine/src/shard/messaging/frame.rs", "engine/src/peer/"]),
     ("openraft", &["engine/src/cluster/quorum/"]),
     ("rand", &["engine/src/cluster/quorum/runtime.rs"]),
+    ("rand_xoshiro", &["engine/src/random.rs"]),
+    ("strsim", &["engine/src/config/nearest.rs"]),
+    ("procfs_core", &["bench/src/accounting/"]),
     ("crc_fast", &["engine/src/crc.rs"]),
     ("crc32c", &["tests/"]),
     (
@@ -84,6 +87,8 @@ const HOMES: &[(&str, &[&str])] = &[
         "base64",
         &[
             "net/src/security/",
+            "engine/src/types.rs",
+            "bench/src/latency/log.rs",
             "net/src/admin/",
             "net/src/monitor/console/records/",
             "net/src/client/registry/",
@@ -169,7 +174,6 @@ const HOMES: &[(&str, &[&str])] = &[
     (
         "minreq",
         &[
-            "bench/src/accounting/prometheus.rs",
             "tests/src/registry.rs",
             "tests/suites/registry/",
             "tests/suites/benchmark/bench_application/",
@@ -212,7 +216,7 @@ const HTTP: &[&str] = &[
     "net/src/admin/",
     "net/src/bucket/",
     "net/src/security/endpoint.rs",
-    "net/src/security/tls/https.rs",
+    "net/src/security/http_client.rs",
     "net/src/security/transport.rs",
     "net/src/registry/",
     "net/src/client/registry/",

@@ -16,15 +16,16 @@ const CRATES: [(&str, &[&str]); 6] = [
 ];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 31] = [
+const ENGINE: [(&str, &[&str]); 32] = [
     ("crc", &[]),
     ("fields", &[]),
     ("notice", &[]),
     ("planted", &[]),
+    ("random", &[]),
     ("types", &[]),
     ("limits", &["types"]),
     ("error", &["types"]),
-    ("io", &["types", "limits", "error", "notice", "planted"]),
+    ("io", &["types", "limits", "error", "notice", "planted", "random"]),
     ("fuzz", &["io", "notice"]),
     ("batch", &["crc", "fields", "io", "types", "limits", "error", "fuzz"]),
     ("text", &["limits"]),
@@ -132,8 +133,8 @@ const NET_TO_ENGINE: [(&str, &[&str]); 4] = [
 /// What the sources of `bench` may name of `net`: a broker is seen through the protocol only.
 const BENCH_TO_NET: [&str; 2] = ["client", "sink"];
 
-/// What they may name of `engine`: the readers of users' files, and the table of settings.
-const BENCH_TO_ENGINE: [&str; 2] = ["config", "text"];
+/// What they may name of `engine`: the readers of users' files, settings and seeded numbers.
+const BENCH_TO_ENGINE: [&str; 3] = ["config", "text", "random"];
 
 /// Modules of `engine` that are only for what runs below its `shard`, and for the composition root.
 const ENGINE_INNER: [&str; 1] = ["log"];

@@ -28,7 +28,7 @@ const WRITERS: usize = 12;
 
 static VALUES: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
     let mut random = Random::new(1);
-    let value = |_| (0..VALUE_BYTES / 8).flat_map(|_| random.draw().to_le_bytes()).collect();
+    let value = |_| (0..VALUE_BYTES / 8).flat_map(|_| random.bits().to_le_bytes()).collect();
     (0..BULK_RECORDS).map(value).collect()
 });
 

@@ -35,12 +35,12 @@ use std::{
 };
 
 use super::{
+    Random,
     executor::World,
     fault::{FaultPoint, Faults},
     file::FakeFile,
     inode::{Inode, Survival},
     names::NameChange,
-    random::Random,
 };
 use crate::{
     error::FlushFailed,

@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use super::{disk::FakeDisk, random::Random};
+use super::{Random, disk::FakeDisk};
 use crate::io::{Clock, Entropy, Env, Spawn};
 
 /// Wall time at which every run starts.

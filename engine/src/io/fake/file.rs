@@ -3,10 +3,10 @@
 use std::{io, rc::Rc};
 
 use super::{
+    Random,
     disk::FakeDisk,
     fault::FaultPoint,
     inode::{Change, Inode},
-    random::Random,
 };
 use crate::{
     io::{

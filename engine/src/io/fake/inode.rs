@@ -1,6 +1,6 @@
 //! One file of the fake disk: what the device would keep, what readers see, and what lies between.
 
-use super::random::Random;
+use super::Random;
 
 /// Unit of atomic writing.
 pub(super) const SECTOR: usize = 512;

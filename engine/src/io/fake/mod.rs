@@ -10,7 +10,6 @@ mod fault;
 mod file;
 mod inode;
 mod names;
-mod random;
 
 pub use disk::FakeDisk;
 #[cfg(test)]
@@ -18,7 +17,8 @@ pub(crate) use disk::mount::Mount;
 pub use executor::{FakeEnv, Sim};
 pub use fault::{FaultPoint, StepFault};
 pub use file::FakeFile;
-pub use random::Random;
+
+pub use crate::random::Random;
 
 use std::sync::Arc;
 

@@ -58,7 +58,7 @@ impl Writer {
                 // Some keys are rare, so that compaction leaves records between its gaps.
                 let keys = if self.random.below(30) == 0 { 100_000 } else { 10 };
                 let key = format!("k{}", self.random.below(keys));
-                let value = self.random.bytes(8).repeat(self.random.below(30));
+                let value = self.random.noise(8).repeat(self.random.below(30));
                 let mut record = BaseRecord::to(topic).partition(partition).key(&key);
                 record.payload = (self.random.below(8) > 0).then_some(&value);
                 let header = Header { key: "key", value: Some(&key) };

@@ -11,7 +11,7 @@ use std::{
 };
 
 use super::{
-    super::{fault::FaultPoint, inode::Change, names::NameChange, random::Random},
+    super::{Random, fault::FaultPoint, inode::Change, names::NameChange},
     DiskState, FakeDisk,
 };
 use crate::{

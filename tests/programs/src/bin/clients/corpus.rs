@@ -321,7 +321,7 @@ fn make_key(random: &mut Random) -> Option<Vec<u8>> {
         2 => Some(Vec::new()),
         3..=6 => {
             let length = 1 + random.below(40);
-            Some(random.bytes(length))
+            Some(random.noise(length))
         }
         _ => Some(format!("key-{}", random.below(10_000)).into_bytes()),
     }
@@ -332,7 +332,7 @@ fn make_value(size: usize, random: &mut Random) -> Vec<u8> {
     const WORDS: [&str; 8] =
         ["water ", "wheel ", "stone ", "grain ", "flour ", "sluice ", "größe ", "\0\n\r\t,=; "];
     if random.below(2) == 0 {
-        return random.bytes(size);
+        return random.noise(size);
     }
     let mut value = Vec::with_capacity(size + 8);
     while value.len() < size {
@@ -349,7 +349,7 @@ fn make_headers(random: &mut Random) -> Vec<Header> {
     if random.below(10) < 7 {
         return Vec::new();
     }
-    let mut headers = vec![(b"trace".to_vec(), Some(random.bytes(16)))];
+    let mut headers = vec![(b"trace".to_vec(), Some(random.noise(16)))];
     if random.below(2) == 0 {
         headers.push((b"tag".to_vec(), Some(b"first".to_vec())));
         headers.push((b"tag".to_vec(), Some(b"second".to_vec())));
@@ -360,7 +360,7 @@ fn make_headers(random: &mut Random) -> Vec<Header> {
         2 => headers.push(("größe".as_bytes().to_vec(), Some("naïve".as_bytes().to_vec()))),
         _ => {
             let length = 1 + random.below(500);
-            headers.push((b"blob".to_vec(), Some(random.bytes(length))));
+            headers.push((b"blob".to_vec(), Some(random.noise(length))));
         }
     }
     headers

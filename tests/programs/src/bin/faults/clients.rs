@@ -112,7 +112,7 @@ impl Producer {
         self.time_ms += 1;
         for _ in 0..self.random.between(1, 4) {
             let length = 8 + self.random.below(longest);
-            let value = Some(&self.random.bytes(length)[..]);
+            let value = Some(&self.random.noise(length)[..]);
             let record = NewRecord { timestamp_ms: self.time_ms, key: None, value, headers: &[] };
             builder.push(&record).expect("a small record");
         }
