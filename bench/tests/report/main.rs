@@ -38,6 +38,12 @@ fn a_page_needs_nothing_from_elsewhere() {
 }
 
 #[test]
+fn the_command_can_be_pasted_into_a_shell() {
+    let page = report::render_html(&[sample::run(1, &[sample::STEADY])]);
+    assert!(page.contains("<code>millrace bench run &#39;sample data&#39;</code>"));
+}
+
+#[test]
 fn every_element_is_closed_where_its_parent_is() {
     let page = keep("one", &[sample::run(2, &[sample::REMOTE])]);
     let mut open = Vec::new();

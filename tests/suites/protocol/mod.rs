@@ -6,6 +6,7 @@ mod every_version;
 pub(crate) mod fetch_watches;
 mod first_use;
 mod hostile;
+mod http_client;
 mod large_batches;
 mod many_producers;
 mod native_client;
