@@ -36,7 +36,6 @@ pub mod planted;
 pub mod quota;
 #[doc(hidden)]
 pub mod random;
-mod released;
 mod replica;
 pub mod shard;
 pub mod share;

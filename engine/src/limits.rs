@@ -30,8 +30,6 @@ pub(crate) use self::{
     growth::*, heartbeats::*, overload::*, placement::*, registry::*, scheduler::*, tier::*,
 };
 
-pub use crate::released::limits::*;
-
 /// The largest properties, TOML or YAML file that is read, in bytes.
 pub const SETTINGS_FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -474,9 +472,6 @@ pub const BROKER_CHANGES_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes of a group's id in the metadata log: as many as the protocol can carry.
 pub const METADATA_GROUP_ID_BYTES_MAX: usize = i16::MAX as usize;
-
-/// The default limit on groups that have their own settings.
-pub const GROUPS_WITH_SETTINGS_MAX: usize = 10_000;
 
 /// Client metrics subscriptions. Each push is matched against all of them.
 pub(crate) const METRICS_SUBSCRIPTIONS_MAX: usize = 100;

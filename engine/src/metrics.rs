@@ -14,27 +14,21 @@ use crate::{
         meter::{Meter, Reading},
         scheduler::IoClass,
     },
-    limits::FLUSH_BUDGET,
-    notice,
-    types::{Bypass, ShardId},
+    types::Bypass,
 };
-
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::page;
 
 /// One log directory as one shard sees it; may be read from any thread.
 #[derive(Clone, Debug)]
 pub struct DiskMetrics {
     dir: String,
-    shard: ShardId,
     meter: Arc<Meter>,
     health: DiskHealth,
 }
 
 impl DiskMetrics {
     /// Those of `dir`, which lies on a file system of this health.
-    pub(crate) fn new(dir: &Path, shard: ShardId, meter: Arc<Meter>, health: DiskHealth) -> Self {
-        Self { dir: dir.to_string_lossy().into_owned(), shard, meter, health }
+    pub(crate) fn new(dir: &Path, meter: Arc<Meter>, health: DiskHealth) -> Self {
+        Self { dir: dir.to_string_lossy().into_owned(), meter, health }
     }
 
     /// The path of the log directory.
@@ -64,7 +58,12 @@ impl DiskMetrics {
     /// The current value of one of [`DISK_METRICS`] or [`WRITE_METRICS`].
     #[must_use]
     pub fn value(&self, metric: &DiskMetric) -> f64 {
-        (metric.value)(&self.meter.read(io::monotonic_ns()))
+        self.value_at(metric, io::monotonic_ns())
+    }
+
+    /// The value at `now_ns` of the monotonic clock.
+    pub(crate) fn value_at(&self, metric: &DiskMetric, now_ns: u64) -> f64 {
+        (metric.value)(&self.meter.read(now_ns))
     }
 
     /// For each class of the disk's scheduler: its name, the requests of this shard, and how long
@@ -91,11 +90,6 @@ impl DiskMetrics {
     #[must_use]
     pub fn device(&self) -> DeviceState {
         self.health.device_state()
-    }
-
-    fn label(&self) -> String {
-        let dir = self.dir.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
-        format!("log_dir=\"{dir}\"")
     }
 }
 
@@ -161,55 +155,3 @@ pub const WRITE_METRICS: &[DiskMetric] = &[
         value: |it| it.writes.recycled_segments as f64,
     },
 ];
-
-/// The disk metrics in Prometheus's text format 0.0.4, at `now_ns` of the monotonic clock.
-pub(crate) fn page_at(disks: &[DiskMetrics], now_ns: u64) -> String {
-    let head = |name: &str, help: &str| {
-        let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
-        format!("# HELP {name} {help}\n# TYPE {name} {kind}\n")
-    };
-    let single =
-        |name: &str, help: &str, value: f64| format!("{}{name} {value}\n", head(name, help));
-    let help = "Log lines that standard error did not accept.";
-    let mut page =
-        single("millrace_logging_dropped_lines_total", help, notice::dropped_lines() as f64);
-    let help = "Duration above which an fsync counts as slow.";
-    page += &single("millrace_disk_flush_budget_seconds", help, FLUSH_BUDGET.as_secs_f64());
-    for DiskMetric { name, help, value } in DISK_METRICS.iter().chain(WRITE_METRICS) {
-        page += &head(name, help);
-        for disk in disks {
-            let labels = format!("{},shard=\"{}\"", disk.label(), disk.shard.0);
-            page += &format!("{name}{{{labels}}} {}\n", value(&disk.meter.read(now_ns)));
-        }
-    }
-    let help = "1 if an fsync has failed and writes are refused until a restart.";
-    page += &head("millrace_disk_failed", help);
-    // All shards share the answer.
-    for disk in disks.iter().filter(|it| it.shard == ShardId(0)) {
-        let failed = u8::from(disk.has_failed());
-        page += &format!("millrace_disk_failed{{{}}} {failed}\n", disk.label());
-    }
-    page
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::io::{fake::Sim, meter::Metering};
-
-    #[test]
-    fn dropped_log_lines_are_counted_on_the_page() {
-        let line = |count| format!("\nmillrace_logging_dropped_lines_total {count}\n");
-        assert!(page_at(&[], 0).contains(&line(0)));
-        notice::count_dropped_line();
-        assert!(page_at(&[], 0).contains(&line(1)));
-    }
-
-    #[test]
-    fn no_name_of_a_directory_breaks_out_of_its_label() {
-        let meter = Metering::new(Sim::new(0).env()).meter();
-        let disk = DiskMetrics::new(Path::new("/a\"\\\nb"), ShardId(0), meter, DiskHealth::new());
-        let page = page_at(&[disk], 0);
-        assert_eq!(page.lines().last(), Some(r#"millrace_disk_failed{log_dir="/a\"\\\nb"} 0"#));
-    }
-}

@@ -4,16 +4,9 @@
 #[cfg(test)]
 pub(crate) mod seeds;
 
-#[cfg(feature = "fake-io")]
-pub use crate::released::planted::{Bug, plant};
-
 /// A bug that a model test or the simulator must catch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum AnyBug {
-    /// A bug by its released name. Planting it plants the variant with the same name.
-    #[cfg(feature = "fake-io")]
-    Listed(Bug),
+pub enum Bug {
     /// Let the replicas of a corrupt, truncated or missing journal stay eligible (rule 6).
     TrustDamagedJournal,
     /// Let Raft wait for the disk, and let a sick node keep the quorum.
@@ -144,15 +137,12 @@ pub enum AnyBug {
 
 #[cfg(any(test, feature = "fake-io"))]
 thread_local! {
-    static PLANTED: std::cell::Cell<Option<AnyBug>> = const { std::cell::Cell::new(None) };
+    static PLANTED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
 }
 
 /// Plants a bug on this thread, until the next call or [`remove_planted`].
 #[cfg(any(test, feature = "fake-io"))]
-pub fn plant_any(bug: impl Into<AnyBug>) {
-    let bug = bug.into();
-    #[cfg(feature = "fake-io")]
-    let bug = bug.unlisted();
+pub fn plant(bug: Bug) {
     PLANTED.set(Some(bug));
 }
 
@@ -164,12 +154,12 @@ pub fn remove_planted() {
 
 /// Whether this bug is planted.
 #[cfg(any(test, feature = "fake-io"))]
-pub(crate) fn is_planted(bug: AnyBug) -> bool {
+pub(crate) fn is_planted(bug: Bug) -> bool {
     PLANTED.get() == Some(bug)
 }
 
 /// Whether this bug is planted: never.
 #[cfg(not(any(test, feature = "fake-io")))]
-pub(crate) const fn is_planted(_bug: AnyBug) -> bool {
+pub(crate) const fn is_planted(_bug: Bug) -> bool {
     false
 }

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     limits::{COMMAND_TIMEOUT, CONTROLLER_RETRY},
-    meta::{self, MetaRecord, Outcome, Planner, Refusal, writer::Submission},
+    meta::{self, Outcome, Planner, Record, Refusal, writer::Submission},
     peer::control::ControllerRequest,
     types::{NodeId, TopicId},
 };
@@ -63,7 +63,7 @@ impl Commands {
     }
 
     /// Plans `first`, and as many waiting commands as fit into the same change.
-    fn plan(&self, first: Vec<Submission>) -> (Planned, Vec<MetaRecord>) {
+    fn plan(&self, first: Vec<Submission>) -> (Planned, Vec<Record>) {
         let mut state = self.metadata.state();
         state.set_supported_level(
             levels::supported(&self.node).map(|it| (it.level, NodeId(it.node))),
@@ -98,7 +98,7 @@ impl Commands {
         }
     }
 
-    async fn commit(&self, records: &[MetaRecord]) -> Fate {
+    async fn commit(&self, records: &[Record]) -> Fate {
         let (runtime, change) = (self.node.runtime(), self.metadata.change(records));
         self.metadata.watch(&change);
         let deadline_ns = runtime.monotonic_ns() + TIMEOUT_NS;

@@ -21,7 +21,7 @@ use crate::{
     group::OFFSETS_TOPIC,
     limits::{HEARTBEAT_INTERVAL, MAJORITY_HEARD},
     meta::{
-        ControllerRun, Image, MetaRecord, Registration, SCHEMAS_TOPIC,
+        ControllerRun, Image, Record, Registration, SCHEMAS_TOPIC,
         controller::{Decisions, Liveness},
         replicated::decode_records,
     },
@@ -44,7 +44,7 @@ pub(super) struct Controller {
     quorum: Rc<Quorum>,
     metadata: Rc<Metadata>,
     /// The first metadata of a cluster that this node founds.
-    converted: Vec<MetaRecord>,
+    converted: Vec<Record>,
     /// The last round, if it found nothing to do.
     settled: Option<Settled>,
     rebalanced_at: Duration,
@@ -57,7 +57,7 @@ impl Controller {
         node: Rc<Shared>,
         quorum: Rc<Quorum>,
         metadata: Rc<Metadata>,
-        converted: Vec<MetaRecord>,
+        converted: Vec<Record>,
     ) -> Self {
         let (rebalanced_at, voters) =
             (node.runtime().now(), Voters::new(node.clone(), quorum.clone()));
@@ -116,7 +116,7 @@ impl Controller {
         let view = self.quorum.view();
         let voters = view.members.iter().filter(|it| it.is_voter).count();
         if voters >= voters_needed(self.node.founding(), self.node.first_voters().len()) {
-            let level = [MetaRecord::ProtocolLevel(levels::at_founding(&self.node, &view))];
+            let level = [Record::ProtocolLevel(levels::at_founding(&self.node, &view))];
             self.commit(self.metadata.change(&[&level[..], &self.converted[..]].concat())).await;
         }
         self.metadata.image().version() > 0
@@ -128,10 +128,9 @@ impl Controller {
         let level = self.metadata.image().protocol_level();
         let supported = levels::of_members(&self.node, &self.quorum.view());
         let highest = supported.map_or(level, |it| it.level.max(level));
-        let is_too_new =
-            |it: &MetaRecord| matches!(it, MetaRecord::ProtocolLevel(new) if *new > highest);
+        let is_too_new = |it: &Record| matches!(it, Record::ProtocolLevel(new) if *new > highest);
         match decode_records(&change.records).is_ok_and(|records| records.iter().any(is_too_new)) {
-            true => self.metadata.change(&[MetaRecord::ProtocolLevel(level)]),
+            true => self.metadata.change(&[Record::ProtocolLevel(level)]),
             false => change,
         }
     }
@@ -220,7 +219,7 @@ impl Controller {
 fn consider(decisions: &mut Decisions<'_>, request: &ControllerRequest) {
     match *request {
         ControllerRequest::Register(ref bytes) => {
-            if let Ok([MetaRecord::BrokerChanged(broker)]) = decode_records(bytes).as_deref() {
+            if let Ok([Record::BrokerChanged(broker)]) = decode_records(bytes).as_deref() {
                 decisions.register(broker.clone());
             }
         }

@@ -9,7 +9,7 @@ use super::shared::Shared;
 use crate::{
     limits::{LOG_REPORT_WAIT, UNCLEAN_LOG_REPORT_WAIT},
     meta::{
-        Image, MetaRecord, NO_LEADER, PartitionState, Registration,
+        Image, NO_LEADER, PartitionState, Record, Registration,
         controller::Verdicts,
         election::{Election, KnownLogs, ReplicaLog},
         replicated::{decode_records, encode_records},
@@ -143,7 +143,7 @@ impl Elections {
         self.expire(image);
         let (alive, reporters) = (image.unfenced_brokers(), self.reporters(image));
         for record in &mut records {
-            let MetaRecord::PartitionsChanged { id, changes } = record else { continue };
+            let Record::PartitionsChanged { id, changes } = record else { continue };
             let Some(topic) = image.topic_by_id(*id) else { continue };
             for (index, planned) in changes.iter_mut().filter(|it| it.1.leader != NO_LEADER) {
                 let partition = PartitionIndex(index.cast_signed());

@@ -21,7 +21,7 @@ use crate::{
     config::ExpiryFloor,
     limits::{METADATA_COPY_WAIT, RECOVERY_HOLD, STALL_RATIO},
     peer::control::HealthReport,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::Vitals,
 };
 
@@ -148,14 +148,14 @@ impl Health {
     }
 
     pub(super) fn set_full(&mut self, is_full: bool) {
-        self.is_full = is_full && !is_planted(AnyBug::TrustHeartbeats);
+        self.is_full = is_full && !is_planted(Bug::TrustHeartbeats);
     }
 
     /// Judges the node, tells its shards, and returns what its peers are to know.
     pub(super) fn check(&mut self, seen: Observation) -> HealthReport {
         self.note_progress(seen);
         let own_stall = self.recent_stall(seen.now);
-        let is_absolute = is_planted(AnyBug::WithdrawWheneverSlow);
+        let is_absolute = is_planted(Bug::WithdrawWheneverSlow);
         let common = if is_absolute { Duration::ZERO } else { seen.common_stall };
         let tolerance = self.limit.max(common.saturating_mul(STALL_RATIO));
         self.judge(seen, tolerance);
@@ -257,7 +257,7 @@ impl Health {
         let is_useless = shard > tolerance || (hangs && !seen.is_needed);
         let must_withdraw = (is_useless && seen.has_majority)
             || metadata > self.allowance(&Part::Metadata, tolerance) + METADATA_COPY_WAIT
-            || is_planted(AnyBug::WithdrawWheneverSlow);
+            || is_planted(Bug::WithdrawWheneverSlow);
         let (is_sick, half) = (self.sick_at.is_some(), self.limit / 2);
         let can_help = seen.is_needed && seen.is_fenced && shard.max(metadata) <= half;
         if is_sick && must_withdraw {
@@ -273,7 +273,7 @@ impl Health {
 
     fn note_progress(&mut self, seen: Observation) {
         let mut marks = Vec::new();
-        if !is_planted(AnyBug::TrustHeartbeats) {
+        if !is_planted(Bug::TrustHeartbeats) {
             // The mark is the version to reach, so a steady stream of changes is no stall.
             let wanted = self.waiting.get(&Part::Metadata).map(|(version, _)| *version);
             let wanted = wanted.into_iter().chain([seen.quorum_version]);
@@ -281,7 +281,7 @@ impl Health {
             marks.push((Part::Metadata, wanted.into_iter().find(is_missing)));
             marks.push((Part::QuorumFile, seen.quorum_write));
         }
-        for vitals in self.shards.iter().filter(|_| !is_planted(AnyBug::IgnoreStuckShard)) {
+        for vitals in self.shards.iter().filter(|_| !is_planted(Bug::IgnoreStuckShard)) {
             let shard = vitals.shard().0;
             marks.push((Part::Shard(shard), Some(vitals.ticks())));
             for (path, meter) in vitals.disks() {

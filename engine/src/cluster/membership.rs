@@ -20,7 +20,7 @@ use crate::{
     config::Founding,
     error::{Error, Kind},
     limits::{CAMPAIGN_DELAY, CONTROLLER_RETRY, HEARTBEAT_INTERVAL, RECENTLY_HEARD},
-    meta::{MetaRecord, replicated::encode_records},
+    meta::{Record, replicated::encode_records},
     peer::control::ControllerRequest,
     types::NodeId,
 };
@@ -147,9 +147,9 @@ impl Membership {
         let (registered, run) = (self.node.registration(), self.node.runs().number().unwrap_or(0));
         let has_new_run = registered.as_ref().is_some_and(|it| it.run < run);
         let request = match (registered.map(|it| it.is_fenced), self.node.phase()) {
-            (None, Phase::Starting | Phase::Serving) => ControllerRequest::Register(
-                encode_records(&[MetaRecord::BrokerChanged(own.clone())]),
-            ),
+            (None, Phase::Starting | Phase::Serving) => {
+                ControllerRequest::Register(encode_records(&[Record::BrokerChanged(own.clone())]))
+            }
             (Some(is_fenced), Phase::Serving) if (is_fenced || has_new_run) && !is_withdrawn => {
                 ControllerRequest::Unfence { node, incarnation, run }
             }

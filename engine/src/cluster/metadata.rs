@@ -12,7 +12,7 @@ use super::runtime::Runtime;
 use crate::{
     error::Result,
     meta::{
-        IgnoredSettings, Image, MetaRecord, State,
+        IgnoredSettings, Image, Record, State,
         replicated::{decode_records, encode_records},
     },
     peer::control::Change,
@@ -76,7 +76,7 @@ impl Metadata {
     }
 
     /// A change of the metadata as it is now.
-    pub(super) fn change(&self, records: &[MetaRecord]) -> Change {
+    pub(super) fn change(&self, records: &[Record]) -> Change {
         let (id, base_version) = (self.runtime.random(), self.image.borrow().version());
         Change { id, base_version, records: encode_records(records) }
     }
@@ -102,13 +102,13 @@ impl Metadata {
     }
 
     /// The records of `change`; `None` if that was planned on another version.
-    fn records_of(&self, change: &Change) -> Option<Result<Vec<MetaRecord>>> {
+    fn records_of(&self, change: &Change) -> Option<Result<Vec<Record>>> {
         let is_current = change.base_version == self.state.borrow().image().version();
         is_current.then(|| decode_records(&change.records))
     }
 
     /// Makes `after`, which results from `records`, the next state to be published.
-    fn advance(&self, after: State, records: &[MetaRecord]) {
+    fn advance(&self, after: State, records: &[Record]) {
         self.state.replace(after);
         if self.is_current.get() {
             let mut ignored_settings = self.ignored_settings.borrow_mut();
@@ -190,8 +190,7 @@ mod tests {
         let metadata = Metadata::new(Runtime::new(sim.env()), state, Box::new(|_| {}));
         let set = |threads: &str| {
             let overrides = [("num.io.threads".to_owned(), threads.to_owned())].into();
-            let change =
-                metadata.change(&[MetaRecord::BrokerConfigChanged { node: None, overrides }]);
+            let change = metadata.change(&[Record::BrokerConfigChanged { node: None, overrides }]);
             metadata.apply(&change).expect("the change is valid");
             metadata.publish();
             TOLD.take()

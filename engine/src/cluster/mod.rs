@@ -67,5 +67,3 @@ pub(crate) use quorum::{OnlyMember, quorum_state};
 pub use quorum::{QuorumRecovery, stored_image};
 pub use shared::NodeOptions;
 pub use status::{MemberStatus, QuorumStatus, SharedStatus};
-
-pub use crate::released::cluster::Storage;

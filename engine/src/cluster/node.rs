@@ -24,7 +24,7 @@ use crate::{
         race,
     },
     limits::HANDOVER_TIMEOUT,
-    meta::{Image, LocalMetadata, MetaRecord, NO_LEADER, State, writer::Submission},
+    meta::{Image, LocalMetadata, NO_LEADER, Record, State, writer::Submission},
     peer::control::ControllerRequest,
     shard::{ControllerRequests, History, Vitals},
 };
@@ -72,28 +72,20 @@ impl Node {
         self.0.until(|| self.0.options().cluster_id.clone().or_else(learned)).await
     }
 
-    /// Opens the quorum's file, which is on `disk` in the directory of `local`, and takes part in
-    /// the quorum. `publish` gets each new image, in order.
+    /// Opens the quorum's file, which is in `directory` on `disk`, and takes part in the quorum.
+    /// If this node founds the quorum, `local` has its first metadata. `publish` gets each new
+    /// image, in order.
     ///
     /// # Errors
     /// The file is corrupt or cannot be written.
     pub async fn open<D: Disk>(
         &self,
         disk: D,
-        local: &LocalMetadata,
-        publish: Box<dyn Fn(Arc<Image>)>,
-    ) -> Result<()> {
-        self.open_in(disk, local.directory(), local.founding_records(), publish).await
-    }
-
-    /// `converted` is the first metadata, if this node founds the quorum.
-    pub(crate) async fn open_in<D: Disk>(
-        &self,
-        disk: D,
         directory: PathBuf,
-        converted: Vec<MetaRecord>,
+        local: Option<&LocalMetadata>,
         publish: Box<dyn Fn(Arc<Image>)>,
     ) -> Result<()> {
+        let converted = local.map(LocalMetadata::founding_records).unwrap_or_default();
         let (shared, runtime) = (&self.0, self.0.runtime());
         let (config, node) = (shared.options().config.clone(), shared.options().member.node);
         let cluster_id = self.cluster_id().await?;
@@ -101,7 +93,7 @@ impl Node {
         let metadata = Rc::new(Metadata::new(runtime.clone(), state, publish));
         let (dirs, boot_id) = (&shared.options().config.log_dirs, shared.options().boot_id);
         let runs = Runs::read(disk.clone(), dirs, node, boot_id).await?;
-        let has_topics = converted.iter().any(|it| matches!(it, MetaRecord::TopicCreated { .. }));
+        let has_topics = converted.iter().any(|it| matches!(it, Record::TopicCreated { .. }));
         let controller_runs = match shared.options().registration {
             Some(_) => None,
             None => {

@@ -17,7 +17,7 @@ use crate::{
         race,
     },
     limits::{HEARTBEAT_INTERVAL, PEER_IDLE_MS, PEER_REQUESTS_MAX},
-    meta::{MetaRecord, replicated::decode_records},
+    meta::{Record, replicated::decode_records},
     peer::{
         control::{
             ControllerRequest, HEALTH_REPORT_LEVEL, HealthReport, Heartbeat, Leadership,
@@ -126,7 +126,7 @@ fn sender(request: &RequestBody) -> Option<i32> {
             | Controller::Run { node, .. }
             | Controller::Partitions { node, .. } => Some(*node),
             Controller::Register(bytes) => match decode_records(bytes).as_deref() {
-                Ok([MetaRecord::BrokerChanged(broker)]) => Some(broker.node.0),
+                Ok([Record::BrokerChanged(broker)]) => Some(broker.node.0),
                 _ => None,
             },
             Controller::Commit(_) => None,

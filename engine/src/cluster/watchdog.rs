@@ -19,7 +19,7 @@ use crate::{
         METADATA_COPY_BYTES_PER_MS, RECENTLY_HEARD, SPACE_CHECK_INTERVAL, STALL_MIN,
     },
     peer::control::HealthReport,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
 };
 
 pub(super) struct Watchdog {
@@ -48,7 +48,7 @@ impl Watchdog {
 
     /// Judges a node that has joined its cluster.
     pub(super) fn check(&mut self, quorum: &Rc<Quorum>, view: &QuorumView) {
-        if is_planted(AnyBug::KeepQuorumWhenSick) && quorum.is_leader() {
+        if is_planted(Bug::KeepQuorumWhenSick) && quorum.is_leader() {
             return;
         }
         self.copy_metadata();

@@ -396,14 +396,6 @@ impl BrokerConfig {
         TierSettings::of(&self.texts, overrides)
     }
 
-    /// The `segment.jitter.ms` of a topic with these valid `overrides`.
-    pub(crate) fn segment_jitter_ms(&self, overrides: &Overrides) -> i64 {
-        match super::topic::value_of("segment.jitter.ms", &self.texts, overrides) {
-            Ok(super::Value::Integer(jitter_ms)) => jitter_ms,
-            _ => 0,
-        }
-    }
-
     pub(super) fn startup(&self) -> &Startup {
         &self.given
     }

@@ -102,6 +102,8 @@ pub struct TopicConfig {
     pub segment_bytes: u64,
     /// `segment.index.bytes`.
     pub segment_index_bytes: u64,
+    /// `segment.jitter.ms`.
+    pub segment_jitter_ms: i64,
     /// `segment.ms`.
     pub segment_ms: u64,
     /// `unclean.leader.election.enable`.
@@ -157,6 +159,7 @@ impl TopicConfig {
             retention_ms: u64::try_from(values.integer("retention.ms")).ok(),
             segment_bytes: values.natural("segment.bytes"),
             segment_index_bytes: values.natural("segment.index.bytes"),
+            segment_jitter_ms: values.integer("segment.jitter.ms"),
             segment_ms: values.natural("segment.ms"),
             unclean_leader_election_enable: values.boolean("unclean.leader.election.enable"),
         }

@@ -177,11 +177,6 @@ pub struct DeleteOffsets {
 /// What a coordinator answers.
 pub type Outcome = Result<GroupResponse, Refusal>;
 
-/// The deprecated name of [`GroupResponse`]. It is a re-export, because variants cannot be imported
-/// through a type alias.
-#[deprecated(note = "renamed to `GroupResponse`")]
-pub use self::GroupResponse as Answer;
-
 /// The response to a [`Call`] of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupResponse {

@@ -35,7 +35,7 @@ use crate::{
     },
     log::{adoption, deleted_name, inspect::Verified, stray_name},
     meta::{CLUSTER_METADATA, NewTopic, Stopped, partition_metadata},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     txn::TRANSACTION_STATE_TOPIC,
     types::{LeaderEpoch, TopicId, lean::LeanCollect},
 };
@@ -221,7 +221,7 @@ impl Transfer {
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {
         let dir = to.parent().expect("it lies in a data directory");
         self.health.admit().and_then(|()| files().rename(from, to)).map_err(at(to))?;
-        if is_planted(AnyBug::ImportUnsyncedNames) {
+        if is_planted(Bug::ImportUnsyncedNames) {
             return Ok(());
         }
         self.sync_dir(dir).map_err(at(to))

@@ -230,5 +230,5 @@ fn nothing_is_half_imported_after_a_fault_at_any_step() {
 
 #[test]
 fn a_topic_that_is_made_before_its_names_are_durable_is_caught() {
-    assert_caught(AnyBug::ImportUnsyncedNames, 1, run);
+    assert_caught(Bug::ImportUnsyncedNames, 1, run);
 }

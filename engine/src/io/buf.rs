@@ -9,7 +9,6 @@
 
 mod budget;
 mod chain;
-mod fill;
 mod memory;
 mod prefault;
 

@@ -141,13 +141,14 @@ impl<M: Send> Mesh<M> {
 
     /// As [`Mesh::try_send`], but waits for room; gives the message back only when the shard has
     /// ended. Waiting senders of one shard may overtake each other.
-    pub async fn send(&self, to: ShardId, message: M) -> Result<(), M> {
+    pub fn send(&self, to: ShardId, message: M) -> impl Future<Output = Result<(), M>> {
+        // An `async fn` would hold the message twice.
         let mut message = Some(message);
-        poll_fn(|cx| self.poll_send(cx, to, &mut message)).await
+        poll_fn(move |cx| self.poll_send(cx, to, &mut message))
     }
 
     /// One step of [`Mesh::send`]. The message stays in its place while the queue is full.
-    pub(crate) fn poll_send(
+    fn poll_send(
         &self,
         cx: &mut Context<'_>,
         to: ShardId,

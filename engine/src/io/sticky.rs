@@ -20,7 +20,7 @@ use super::{
     overlapping_syncs::{OverlappingSyncs, RunningSync},
     scheduler::{Grant, IoClass, Request, Scheduler},
 };
-use crate::planted::{AnyBug, is_planted};
+use crate::planted::{Bug, is_planted};
 
 /// A disk that obeys the health of its file system; clones are the same disk.
 #[derive(Clone, Debug)]
@@ -69,7 +69,7 @@ impl<D: Disk> StickyDisk<D> {
 
     /// As [`Disk::flush`]; a failure names `path`, by which the operator knows which disk it is.
     pub(crate) async fn flush_for(&self, path: &Path) -> io::Result<()> {
-        if is_planted(AnyBug::FlushTwice) && self.disk.flush().await.is_ok() {
+        if is_planted(Bug::FlushTwice) && self.disk.flush().await.is_ok() {
             return Ok(());
         }
         timed(&self.health, &self.metering, path, Change::Sync, self.disk.flush()).await

@@ -377,8 +377,6 @@ pub const CLEAN_TRANSACTIONS_MAX: usize = 100_000;
 /// Longest wait of retention for one log's seal before it goes on to the next.
 pub const SEAL_WAIT: Duration = Duration::from_millis(100);
 
-// Former names.
-
 /// A log may have this many unwritten bytes although the tails of its volume exceed their budget.
 pub(crate) const QUIET_LOG_UNWRITTEN_BYTES: u64 = 16 << 10;
 

@@ -277,19 +277,14 @@ impl<E: Env> Log<E> {
 
     /// Compacts the log once, within `limits`, in the background of all else: of each key that has
     /// a record in a sealed segment the last one stays, at its offset. Returns whether it came
-    /// further.
+    /// further. It follows changes of the rate in `limits`.
     ///
     /// # Errors
     /// `Corrupt` if a batch cannot be decoded: the log is then not compacted until a restart. A
     /// lack of space or descriptors ([`Error::is_resource_exhaustion`]): the next call retries, and
     /// after a lack of space [`Log::dirty_ratio`] returns `None` for some minutes. Otherwise the
     /// failure of the log.
-    pub async fn compact(&self, limits: &CleanerLimits) -> Result<bool> {
-        self.compact_within(&|| *limits).await
-    }
-
-    /// As [`Log::compact`], and follows changes of the rate in `limits`.
-    pub(crate) async fn compact_within(&self, limits: &dyn Fn() -> CleanerLimits) -> Result<bool> {
+    pub async fn compact(&self, limits: &dyn Fn() -> CleanerLimits) -> Result<bool> {
         displaced::check(&self.shared).await;
         compaction::clean(&self.shared, limits).await
     }
@@ -486,16 +481,6 @@ impl<E: Env> Log<E> {
     /// be compacted.
     pub(crate) fn roll_early(&self) -> impl Future<Output = ()> + use<E> {
         early_roll::start(self.shared.clone())
-    }
-
-    /// Sets `segment.jitter.ms`.
-    pub(crate) fn set_roll_jitter(&self, jitter_ms: i64) {
-        self.shared.state.borrow_mut().tasks.next_file.set_jitter_ms(jitter_ms);
-    }
-
-    #[cfg(test)]
-    pub(crate) fn roll_jitter_ms(&self) -> i64 {
-        self.shared.state.borrow().tasks.next_file.jitter_ms()
     }
 
     #[cfg(test)]

@@ -75,6 +75,3 @@ pub use state::{
 };
 pub(crate) use tiered::{OpenTransaction, ProducerSnapshot, SegmentSpan};
 pub use write::append::{AppendError, Appended};
-
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::{Dirt, Marks};

@@ -14,6 +14,8 @@ pub struct Settings {
     pub segment_bytes: u64,
     /// `segment.ms`: age, by record timestamps, beyond which the next append starts a segment.
     pub segment_ms: i64,
+    /// `segment.jitter.ms`: the most by which a segment rolls before `segment.ms`.
+    pub segment_jitter_ms: i64,
     /// `segment.index.bytes`: size of an index at which a new segment starts.
     pub segment_index_bytes: u64,
     /// `index.interval.bytes`: bytes of batches between two index entries.
@@ -50,6 +52,7 @@ impl Default for Settings {
         Self {
             segment_bytes: 1 << 30,
             segment_ms: 7 * 24 * 3_600_000,
+            segment_jitter_ms: 0,
             segment_index_bytes: 10 << 20,
             index_interval_bytes: 4096,
             retention_ms: 7 * 24 * 3_600_000,

@@ -25,33 +25,14 @@ use crate::{
 const FILE_NAME: &str = "founding";
 const MAGIC: &str = "millrace-founding";
 
-/// Begins the metadata of a new node in the directories of `broker`, for the cluster with this ID.
-/// A node that is there already stays as it is, and its cluster's ID is returned.
+/// Formats the directories of `broker` for the cluster with this ID. A node that is there already
+/// stays as it is, and its cluster's ID is returned.
+///
+/// `users` are the first SCRAM credentials. A cluster takes those of its first controller.
+/// `founding` is `None` if the operator has chosen neither the ID nor a flag.
 ///
 /// # Errors
-/// As for a start: a directory in use, of something else, or unusable.
-pub fn begin(broker: BrokerConfig, cluster_id: &str) -> Result<Option<String>> {
-    begin_with_users(broker, cluster_id, &[])
-}
-
-/// As [`begin`], with the first SCRAM credentials. A cluster takes those of its first controller.
-///
-/// # Errors
-/// As [`begin`], or a credential is invalid.
-pub fn begin_with_users(
-    broker: BrokerConfig,
-    cluster_id: &str,
-    users: &[CredentialChange],
-) -> Result<Option<String>> {
-    let mode = if broker.cluster.names_other_nodes() { Mode::Member } else { Mode::Alone };
-    begin_as(broker, cluster_id, users, mode, None)
-}
-
-/// As [`begin_with_users`], for the node that the settings and `founding` describe. `founding` is
-/// `None` if the operator has chosen neither the ID nor a flag.
-///
-/// # Errors
-/// As [`begin_with_users`], or the ID is invalid.
+/// The ID or a credential is invalid, or a directory is in use, foreign or unusable.
 pub fn format(
     broker: BrokerConfig,
     cluster_id: &str,
@@ -67,30 +48,6 @@ pub fn format(
         broker.member().map_err(|error| Error::new(Kind::Invalid, error.to_string()))?;
     }
     let founding = founding.or((mode == Mode::OnlyVoter).then_some(Founding::Unanimous));
-    begin_as(broker, cluster_id, users, mode, founding.as_ref())
-}
-
-/// The ID of the cluster that each directory of `log.dirs` is formatted for, with the node's ID.
-///
-/// # Errors
-/// A directory is unreadable, corrupt or Apache Kafka's.
-pub fn formatted_as(broker: &BrokerConfig) -> Result<Vec<Option<(String, i32)>>> {
-    let pair = |it: Identity| (it.cluster_id, it.node_id.0);
-    broker.log_dirs.iter().map(|dir| Ok(store::read_identity(dir)?.map(pair))).collect()
-}
-
-/// An only voter gets a single node's format, which its first start converts.
-fn begin_as(
-    broker: BrokerConfig,
-    cluster_id: &str,
-    users: &[CredentialChange],
-    mode: Mode,
-    founding: Option<&Founding>,
-) -> Result<Option<String>> {
-    let first = broker.log_dirs.first().expect("the configuration has a directory");
-    if let Some(identity) = store::read_identity(first)? {
-        return Ok(Some(identity.cluster_id));
-    }
     let invalid = |text: String| Err(Error::new(Kind::Invalid, text));
     let has_valid_length = (1..=CLUSTER_ID_BYTES_MAX).contains(&cluster_id.len());
     if !has_valid_length || cluster_id.contains(char::is_control) {
@@ -98,6 +55,7 @@ fn begin_as(
             "a cluster ID has 1 to {CLUSTER_ID_BYTES_MAX} bytes and no control characters"
         ));
     }
+    // An only voter gets a single node's format, which its first start converts.
     let level = if mode == Mode::Member { CLUSTER_FORMAT_LEVEL } else { FORMAT_LEVEL };
     let (broker, health) = (Arc::new(broker), DiskHealth::new());
     let plan = State::new(broker.clone()).plan_credentials(users);
@@ -109,7 +67,7 @@ fn begin_as(
         return Ok(Some(found.to_owned()));
     }
     if let Some(founding) = founding {
-        let text = encode(founding);
+        let text = encode(&founding);
         store::write_whole(opened.store.directory(), FILE_NAME, text.as_bytes(), &health)?;
     }
     if let Some((dir, identity)) =
@@ -118,6 +76,15 @@ fn begin_as(
         store::write_kafka_identity(dir, &identity, &health);
     }
     Ok(None)
+}
+
+/// The ID of the cluster that each directory of `log.dirs` is formatted for, with the node's ID.
+///
+/// # Errors
+/// A directory is unreadable, corrupt or Apache Kafka's.
+pub fn formatted_as(broker: &BrokerConfig) -> Result<Vec<Option<(String, i32)>>> {
+    let pair = |it: Identity| (it.cluster_id, it.node_id.0);
+    broker.log_dirs.iter().map(|dir| Ok(store::read_identity(dir)?.map(pair))).collect()
 }
 
 impl LocalMetadata {

@@ -4,7 +4,7 @@
 use std::{path::PathBuf, sync::Arc};
 
 use super::{
-    records::{levels::CLUSTER_FORMAT_LEVEL, record::MetaRecord},
+    records::{levels::CLUSTER_FORMAT_LEVEL, record::Record},
     store::{
         self,
         opening::{self, Opened},
@@ -53,7 +53,7 @@ impl LocalMetadata {
     /// # Errors
     /// The disk's.
     pub fn convert(&mut self) -> Result<()> {
-        let level = [MetaRecord::FormatLevel(CLUSTER_FORMAT_LEVEL)];
+        let level = [Record::FormatLevel(CLUSTER_FORMAT_LEVEL)];
         opening::commit(&mut self.0.state, &mut self.0.store, &level)
     }
 
@@ -69,9 +69,9 @@ impl LocalMetadata {
 
     /// What the node had when it was converted, or the users that it was formatted with. This
     /// becomes the first metadata of the quorum that the node founds.
-    pub(crate) fn founding_records(&self) -> Vec<MetaRecord> {
+    pub(crate) fn founding_records(&self) -> Vec<Record> {
         let mut records = self.0.state.replicated_snapshot();
-        records.retain(|record| *record != MetaRecord::ProducerIdsReserved(0));
+        records.retain(|record| *record != Record::ProducerIdsReserved(0));
         records
     }
 

@@ -1,7 +1,7 @@
 //! The metadata of the cluster: topics, their ids, partitions and settings, settings of brokers and
 //! groups, producer-id blocks, ACLs and SCRAM credentials.
 //!
-//! A change is a [`MetaCommand`] sent to a [`MetaHandle`]. Its records are made durable, then the
+//! A change is a [`Command`] sent to a [`MetaHandle`]. Its records are made durable, then the
 //! [`Image`] that holds them is published, and then the command gets its response. A single node
 //! writes the records on a local thread. In a cluster, the quorum (`crate::cluster`) commits them.
 //! After a failed write or fsync, commands are refused and reads continue.
@@ -28,7 +28,7 @@ mod stopped;
 mod store;
 pub mod writer;
 
-pub use format::{begin, begin_with_users, format, formatted_as};
+pub use format::{format, formatted_as};
 pub(crate) use image::ignored_settings::IgnoredSettings;
 pub use image::{
     Image, Topic,
@@ -39,7 +39,7 @@ pub use local::LocalMetadata;
 pub use plans::{
     assignment::check_replicas,
     command::{
-        ConfigResource, FeatureUpdate, MetaCommand, NewTopic, Outcome, PartitionChange,
+        Command, ConfigResource, FeatureUpdate, NewTopic, Outcome, PartitionChange,
         PartitionRefusal, Refusal, TopicRef, UpgradeType,
     },
     default_replicas::DEFAULT_REPLICATION_FACTOR,
@@ -62,7 +62,7 @@ pub use records::{
 };
 pub(crate) use records::{
     levels::{CONTROLLER_RUN_LEVEL, MIRROR_LEVEL},
-    record::{MetaRecord, encode_id_and_fields, subscription_fields},
+    record::Record,
     registration::ControllerRun,
     replicated,
 };
@@ -74,11 +74,6 @@ pub(crate) use store::{
     reading::{stored_identity, stored_state},
 };
 pub use writer::MetaHandle;
-
-pub use crate::released::{
-    commands::{Command, Plan},
-    records::Record,
-};
 
 #[cfg(test)]
 mod tests;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::{
     image::state::State,
     local::LocalMetadata,
-    plans::command::{MetaCommand, NewTopic},
-    records::{levels::FORMAT_LEVEL, record::MetaRecord, registration::Registration},
+    plans::command::{Command, NewTopic},
+    records::{levels::FORMAT_LEVEL, record::Record, registration::Registration},
     store::{self, opening},
 };
 use crate::{
@@ -20,7 +20,7 @@ use crate::{
 pub(crate) trait StoppedQuorum: Send + Sync {
     fn state(&self) -> &State;
     /// Makes `records` durable, and then part of the state.
-    fn commit(&mut self, local: &LocalMetadata, records: &[MetaRecord]) -> Result<()>;
+    fn commit(&mut self, local: &LocalMetadata, records: &[Record]) -> Result<()>;
 }
 
 /// Holds the locks of the node's directories.
@@ -53,7 +53,7 @@ impl Stopped {
         self.quorum.as_ref().map_or(&self.local.0.state, |quorum| quorum.state())
     }
 
-    fn commit(&mut self, records: &[MetaRecord]) -> Result<()> {
+    fn commit(&mut self, records: &[Record]) -> Result<()> {
         match &mut self.quorum {
             Some(quorum) => quorum.commit(&self.local, records),
             None => opening::commit(&mut self.local.0.state, &mut self.local.0.store, records),
@@ -80,7 +80,7 @@ impl Stopped {
         epochs: &[LeaderEpoch],
     ) -> Result<()> {
         let mut records = self.plan(topic, id)?;
-        let [MetaRecord::TopicCreated { partitions, .. }] = &mut records[..] else {
+        let [Record::TopicCreated { partitions, .. }] = &mut records[..] else {
             unreachable!("a topic is one record")
         };
         assert_eq!(partitions.len(), epochs.len(), "each partition has its epoch");
@@ -93,15 +93,15 @@ impl Stopped {
         if next <= self.state().image().next_producer_id() {
             return Ok(());
         }
-        self.commit(&[MetaRecord::ProducerIdsReserved(next)])
+        self.commit(&[Record::ProducerIdsReserved(next)])
     }
 
-    fn plan(&self, topic: &NewTopic, id: TopicId) -> Result<Vec<MetaRecord>> {
+    fn plan(&self, topic: &NewTopic, id: TopicId) -> Result<Vec<Record>> {
         // A stopped member is fenced, and a fenced broker gets no replicas.
         let unfenced = |it: &Registration| Registration { is_fenced: false, ..it.clone() };
-        let brokers = self.state().image().brokers().map(unfenced).map(MetaRecord::BrokerChanged);
+        let brokers = self.state().image().brokers().map(unfenced).map(Record::BrokerChanged);
         let state = self.state().with_committed(&brokers.collect::<Vec<_>>())?;
-        let plan = state.plan_command(&MetaCommand::CreateTopic(topic.clone()), &mut |_| Ok(id));
+        let plan = state.plan(&Command::CreateTopic(topic.clone()), &mut |_| Ok(id));
         let refused = |refusal| Error::new(Kind::Invalid, format!("{}: {refusal}", topic.name));
         Ok(plan.map_err(refused)?.records)
     }

@@ -42,8 +42,8 @@ fn silent() -> Publish {
     Box::new(|_| {})
 }
 
-fn create(name: &str, partitions: i32) -> MetaCommand {
-    MetaCommand::CreateTopic(NewTopic { partitions, ..NewTopic::with_defaults(name) })
+fn create(name: &str, partitions: i32) -> Command {
+    Command::CreateTopic(NewTopic { partitions, ..NewTopic::with_defaults(name) })
 }
 
 #[test]
@@ -51,20 +51,20 @@ fn a_cluster_survives_restarts() {
     let temp = tempfile::tempdir().expect("a directory");
     let dir = temp.path().join("data");
     let (handle, image) =
-        writer::start(broker(&[&dir]), &DiskHealth::new(), silent()).expect("starts");
+        writer::start(broker(&[&dir]), &DiskHealth::new(), silent(), 1).expect("starts");
     assert_eq!((image.version(), image.node_id(), image.topic_count()), (3, NodeId(1), 0));
     assert_eq!(image.cluster_id().len(), 22);
     handle.execute(create("a", 3)).expect("made");
     handle.execute(create("b", -1)).expect("made");
-    let growth = MetaCommand::CreatePartitions {
+    let growth = Command::CreatePartitions {
         topic: "b".to_owned(),
         count: 4,
         assignments: Some(vec![vec![NodeId(1)]; 3]),
         validate_only: false,
     };
     handle.execute(growth).expect("grown");
-    handle.execute(MetaCommand::DeleteTopic(TopicRef::Name("a".to_owned()))).expect("gone");
-    let ids = handle.execute(MetaCommand::ReserveProducerIds).expect("reserved");
+    handle.execute(Command::DeleteTopic(TopicRef::Name("a".to_owned()))).expect("gone");
+    let ids = handle.execute(Command::ReserveProducerIds).expect("reserved");
     let Outcome::ProducerIds { first, count: 1000 } = ids else { panic!("{ids:?}") };
     assert!(first.0 % (1 << 32) == 0 && (1..1 << 52).contains(&first.0), "{first:?}");
     handle.stop();
@@ -72,12 +72,12 @@ fn a_cluster_survives_restarts() {
     assert!(matches!(handle.execute(create("c", 1)), Err(Refusal::Stopping(_))));
 
     let (handle, again) =
-        writer::start(broker(&[&dir]), &DiskHealth::new(), silent()).expect("starts again");
+        writer::start(broker(&[&dir]), &DiskHealth::new(), silent(), 1).expect("starts again");
     assert_eq!(again.cluster_id(), image.cluster_id());
     assert_eq!(again.topic("b").map(|topic| topic.partitions.len()), Some(4));
     assert!(again.topic("a").is_none());
     assert_eq!((again.version(), again.partition_count()), (8, 4));
-    let ids = handle.execute(MetaCommand::ReserveProducerIds).expect("reserved");
+    let ids = handle.execute(Command::ReserveProducerIds).expect("reserved");
     assert_eq!(ids, Outcome::ProducerIds { first: ProducerId(first.0 + 1000), count: 1000 });
     handle.stop();
 }
@@ -85,17 +85,17 @@ fn a_cluster_survives_restarts() {
 /// A node with id 1, a topic `old` of 3 partitions and one named `a_b`.
 fn some_state(settings: &[(&str, &str)]) -> State {
     let mut state = State::new(broker_with(settings));
-    let identity = MetaRecord::Identity { cluster_id: "c".to_owned(), node_id: NodeId(1) };
-    state.apply_record(&identity).expect("applied");
-    state.execute_with_id(&create("old", 3), TopicId([1; 16])).expect("made");
-    state.execute_with_id(&create("a_b", 1), TopicId([2; 16])).expect("made");
+    let identity = Record::Identity { cluster_id: "c".to_owned(), node_id: NodeId(1) };
+    state.apply(&identity).expect("applied");
+    state.execute(&create("old", 3), TopicId([1; 16])).expect("made");
+    state.execute(&create("a_b", 1), TopicId([2; 16])).expect("made");
     state
 }
 
-fn refusal(command: &MetaCommand) -> Refusal {
+fn refusal(command: &Command) -> Refusal {
     let mut state = some_state(&[]);
     let version = state.image().version();
-    let refusal = state.execute_with_id(command, TopicId([9; 16])).expect_err("refused");
+    let refusal = state.execute(command, TopicId([9; 16])).expect_err("refused");
     assert_eq!(state.image().version(), version);
     refusal
 }
@@ -105,7 +105,7 @@ fn topics_that_cannot_be_made_are_refused_in_kafkas_words() {
     let new = |change: fn(&mut NewTopic)| {
         let mut topic = NewTopic::with_defaults("new");
         change(&mut topic);
-        refusal(&MetaCommand::CreateTopic(topic))
+        refusal(&Command::CreateTopic(topic))
     };
     let text = str::to_owned;
     assert_eq!(
@@ -130,7 +130,7 @@ fn topics_that_cannot_be_made_are_refused_in_kafkas_words() {
     for count in [0, -2, i32::MIN] {
         let topic = NewTopic { partitions: count, ..NewTopic::with_defaults("new") };
         assert_eq!(
-            refusal(&MetaCommand::CreateTopic(topic)),
+            refusal(&Command::CreateTopic(topic)),
             Refusal::InvalidPartitions(text(
                 "Number of partitions was set to an invalid non-positive value."
             ))
@@ -158,7 +158,7 @@ fn topics_that_cannot_be_made_are_refused_in_kafkas_words() {
     let long = "1:1,".repeat(10_000) + "1:1";
     let configs = [("leader.replication.throttled.replicas".to_owned(), Some(long))].into();
     let topic = NewTopic { configs, ..NewTopic::with_defaults("new") };
-    let refusal = refusal(&MetaCommand::CreateTopic(topic));
+    let refusal = refusal(&Command::CreateTopic(topic));
     assert!(refusal.message().ends_with("is longer than 32768 bytes."), "{refusal}");
 }
 
@@ -171,9 +171,7 @@ fn assignments_name_this_node_alone() {
             .collect();
         let topic = NewTopic { assignments, ..NewTopic::with_defaults("new") };
         let mut state = some_state(&[]);
-        state
-            .execute_with_id(&MetaCommand::CreateTopic(topic), TopicId([9; 16]))
-            .map(|(_, outcome)| outcome)
+        state.execute(&Command::CreateTopic(topic), TopicId([9; 16])).map(|(_, outcome)| outcome)
     };
     let Ok(Outcome::TopicCreated(topic)) = assign(&[(1, &[1]), (0, &[1])]) else {
         panic!("both partitions are on this node");
@@ -194,9 +192,9 @@ fn assignments_name_this_node_alone() {
     let mut both = NewTopic::with_defaults("new");
     both.assignments = vec![(0, vec![NodeId(1)])];
     both.partitions = 1;
-    assert!(matches!(refusal(&MetaCommand::CreateTopic(both)), Refusal::InvalidRequest(_)));
+    assert!(matches!(refusal(&Command::CreateTopic(both)), Refusal::InvalidRequest(_)));
     let grow = |count, added| {
-        refusal(&MetaCommand::CreatePartitions {
+        refusal(&Command::CreatePartitions {
             topic: "old".to_owned(),
             count,
             assignments: Some(vec![vec![NodeId(1)]; added]),
@@ -218,21 +216,17 @@ fn absent_topics_and_forbidden_deletion() {
     let name = || "none".to_owned();
     let topic = || ConfigResource::Topic(name());
     for command in [
-        MetaCommand::DeleteTopic(TopicRef::Name(name())),
-        MetaCommand::AlterConfig { resource: topic(), changes: Vec::new(), validate_only: false },
-        MetaCommand::ReplaceConfig {
-            resource: topic(),
-            overrides: [].into(),
-            validate_only: false,
-        },
+        Command::DeleteTopic(TopicRef::Name(name())),
+        Command::AlterConfig { resource: topic(), changes: Vec::new(), validate_only: false },
+        Command::ReplaceConfig { resource: topic(), overrides: [].into(), validate_only: false },
     ] {
         assert!(matches!(refusal(&command), Refusal::UnknownTopic(_)));
     }
-    let by_id = MetaCommand::DeleteTopic(TopicRef::Id(TopicId([7; 16])));
+    let by_id = Command::DeleteTopic(TopicRef::Id(TopicId([7; 16])));
     assert!(matches!(refusal(&by_id), Refusal::UnknownTopicId(_)));
     let mut state = some_state(&[("delete.topic.enable", "false")]);
-    let delete = MetaCommand::DeleteTopic(TopicRef::Id(TopicId([1; 16])));
-    let refusal = state.execute_with_id(&delete, TopicId([9; 16])).expect_err("disabled");
+    let delete = Command::DeleteTopic(TopicRef::Id(TopicId([1; 16])));
+    let refusal = state.execute(&delete, TopicId([9; 16])).expect_err("disabled");
     assert!(matches!(refusal, Refusal::TopicDeletionDisabled(_)));
 }
 
@@ -242,25 +236,25 @@ fn validation_answers_what_would_be_and_changes_nothing() {
     let version = state.image().version();
     let topic = NewTopic { validate_only: true, ..NewTopic::with_defaults("new") };
     let (records, outcome) =
-        state.execute_with_id(&MetaCommand::CreateTopic(topic), TopicId([9; 16])).expect("valid");
+        state.execute(&Command::CreateTopic(topic), TopicId([9; 16])).expect("valid");
     let Outcome::TopicCreated(topic) = outcome else { panic!("{outcome:?}") };
     assert_eq!((topic.partitions.len(), records.len()), (5, 0));
     let change =
         Change { name: "retention.ms".to_owned(), operation: Operation::Set("7".to_owned()) };
-    let alter = |validate_only| MetaCommand::AlterConfig {
+    let alter = |validate_only| Command::AlterConfig {
         resource: ConfigResource::Topic("old".to_owned()),
         changes: vec![change.clone()],
         validate_only,
     };
-    let (_, outcome) = state.execute_with_id(&alter(true), TopicId([9; 16])).expect("valid");
+    let (_, outcome) = state.execute(&alter(true), TopicId([9; 16])).expect("valid");
     let Outcome::ConfigAltered(topic) = outcome else { panic!("{outcome:?}") };
     assert_eq!(topic.config.retention_ms, Some(7));
     assert_eq!(state.image().version(), version);
     assert!(state.image().topic("new").is_none());
-    state.execute_with_id(&alter(false), TopicId([9; 16])).expect("valid");
+    state.execute(&alter(false), TopicId([9; 16])).expect("valid");
     assert_eq!(state.image().version(), version + 1);
     // Asked for again, it is so already: no record.
-    state.execute_with_id(&alter(false), TopicId([9; 16])).expect("valid");
+    state.execute(&alter(false), TopicId([9; 16])).expect("valid");
     assert_eq!(state.image().version(), version + 1);
 }
 
@@ -271,14 +265,14 @@ fn images_of_many_topics_are_cheap() {
     let mut id = [5; 16];
     for number in 0..10_000_u32 {
         id[..4].copy_from_slice(&number.to_be_bytes());
-        state.execute_with_id(&create(&format!("topic-{number}"), 1), TopicId(id)).expect("made");
+        state.execute(&create(&format!("topic-{number}"), 1), TopicId(id)).expect("made");
     }
     let before = state.image().clone();
     let start = Instant::now();
     let rounds = 1000_u32;
     for round in 0..rounds {
         id[..4].copy_from_slice(&(20_000 + round).to_be_bytes());
-        state.execute_with_id(&create(&format!("more-{round}"), 1), TopicId(id)).expect("made");
+        state.execute(&create(&format!("more-{round}"), 1), TopicId(id)).expect("made");
         drop(state.image().clone());
     }
     let each = start.elapsed() / rounds;

@@ -22,7 +22,7 @@ use crossbeam::channel::{self, Receiver, Sender, TrySendError};
 use super::{
     image::{Image, ignored_settings::IgnoredSettings, state::State},
     plans::{
-        command::{MetaCommand, Outcome, Refusal},
+        command::{Command, Outcome, Refusal},
         planner::Planner,
         tier::{TierChange, TierChanges},
     },
@@ -113,7 +113,7 @@ enum Message {
 
 /// A command whose sender waits for the result. Dropping it sends [`Refusal::Stopping`].
 pub struct Submission {
-    command: MetaCommand,
+    command: Command,
     /// When the sender stops waiting, on the monotonic clock.
     deadline_ns: Option<u64>,
     done: Option<Done>,
@@ -126,13 +126,13 @@ impl Submission {
     /// has reached `deadline_ns` when the command is planned. As in Kafka's controller, such a
     /// command is not applied.
     #[must_use]
-    pub fn of(command: MetaCommand, deadline_ns: Option<u64>, done: Done) -> Self {
+    pub fn new(command: Command, deadline_ns: Option<u64>, done: Done) -> Self {
         Self { command, deadline_ns, done: Some(done), held: None }
     }
 
     /// Changes of tiers, all or none. Their outcome is [`Outcome::SettingsAltered`].
     pub(crate) fn of_tiers(changes: Vec<TierChange>, done: Done) -> Self {
-        Self::of(MetaCommand::ChangeTiers(TierChanges(changes)), None, done)
+        Self::new(Command::ChangeTiers(TierChanges(changes)), None, done)
     }
 
     pub(crate) fn plan(
@@ -234,10 +234,10 @@ impl MetaHandle {
     }
 
     /// Queues `command` and blocks the thread until it has its result.
-    pub(crate) fn execute(&self, command: MetaCommand) -> std::result::Result<Outcome, Refusal> {
+    pub fn execute(&self, command: Command) -> std::result::Result<Outcome, Refusal> {
         let (sender, receiver) = channel::bounded(1);
         let done = move |answer| drop(sender.send(answer));
-        self.enqueue(Submission::of(command, None, Box::new(done)));
+        self.enqueue(Submission::new(command, None, Box::new(done)));
         receiver.recv().unwrap_or_else(|_| Err(Refusal::Stopping("Stopped.".to_owned())))
     }
 
@@ -270,17 +270,9 @@ impl MetaHandle {
 /// Opens the data directories of `broker`, recovers the metadata and starts the writer. `health`
 /// belongs to the file system of the first directory, which holds the metadata log. Returns a
 /// handle and the recovered image, and `publish` gets the later images. Fails if a directory is in
-/// use, unusable or another node's, or if the metadata is corrupt.
+/// use, unusable or another node's, or if the metadata is corrupt. New topics are spread over
+/// `shards` shards.
 pub fn start(
-    broker: Arc<BrokerConfig>,
-    health: &DiskHealth,
-    publish: Publish,
-) -> Result<(MetaHandle, Arc<Image>)> {
-    start_for_shards(broker, health, publish, 1)
-}
-
-/// As [`start`], on a node with so many shards. New topics are spread over them.
-pub fn start_for_shards(
     broker: Arc<BrokerConfig>,
     health: &DiskHealth,
     publish: Publish,

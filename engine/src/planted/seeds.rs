@@ -8,7 +8,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
 };
 
-use super::{AnyBug, plant_any, remove_planted};
+use super::{Bug, plant, remove_planted};
 
 /// Seeds of a normal test run.
 const SEEDS: u64 = 300;
@@ -27,7 +27,7 @@ thread_local! {
 }
 
 /// The first seed for which `run` fails with `bug` planted. Its panic is expected and not shown.
-fn failing_seed(bug: AnyBug, seeds: u64, run: fn(u64)) -> Option<u64> {
+fn failing_seed(bug: Bug, seeds: u64, run: fn(u64)) -> Option<u64> {
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if !QUIET.get() {
@@ -35,7 +35,7 @@ fn failing_seed(bug: AnyBug, seeds: u64, run: fn(u64)) -> Option<u64> {
         }
     }));
     QUIET.set(true);
-    plant_any(bug);
+    plant(bug);
     let fails = |seed: &u64| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err();
     let failing = (0..seeds).find(fails);
     remove_planted();
@@ -44,7 +44,7 @@ fn failing_seed(bug: AnyBug, seeds: u64, run: fn(u64)) -> Option<u64> {
 }
 
 /// Of so many seeds, one at least fails for the planted bug.
-pub(crate) fn assert_caught(bug: AnyBug, seeds: u64, run: fn(u64)) {
+pub(crate) fn assert_caught(bug: Bug, seeds: u64, run: fn(u64)) {
     let seed = failing_seed(bug, seeds, run).expect("the model test catches the planted bug");
     println!("caught by seed {seed} of {seeds}");
 }

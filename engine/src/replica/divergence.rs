@@ -1,7 +1,7 @@
 //! Compares a follower's log with its leader's by leader epoch (KIP-101, KIP-279).
 
 use crate::{
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::{LeaderEpoch, Offset},
 };
 
@@ -58,7 +58,7 @@ pub(crate) fn compare(follower: FollowerLog, leader: LeaderLog) -> Verdict {
         };
     }
     match leader.shared_epoch {
-        _ if is_planted(AnyBug::SkipTruncation) && follower.end <= leader.end => Verdict::Continue,
+        _ if is_planted(Bug::SkipTruncation) && follower.end <= leader.end => Verdict::Continue,
         Some((epoch, end)) if epoch == follower.last_epoch && follower.end <= end => {
             Verdict::Continue
         }

@@ -7,7 +7,7 @@
 
 use super::Pace;
 use crate::{
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::{Impairment, NodeId, Offset},
 };
 
@@ -257,13 +257,13 @@ impl Leader {
         }
         let awaited = self.followers.iter().filter(|follower| self.awaits(follower));
         let limit = awaited.map(|follower| follower.ack_end).min();
-        limit.filter(|_| !is_planted(AnyBug::CommitWithoutFollowers)).unwrap_or(Offset(i64::MAX))
+        limit.filter(|_| !is_planted(Bug::CommitWithoutFollowers)).unwrap_or(Offset(i64::MAX))
     }
 
     fn awaits(&self, follower: &Follower) -> bool {
         let proposed = self.proposal.as_ref().map(|it| &it.followers[..]).unwrap_or_default();
         let is_proposed = proposed.iter().any(|(node, _)| *node == follower.node);
-        if is_planted(AnyBug::TrustOwnProposal) && self.proposal.is_some() {
+        if is_planted(Bug::TrustOwnProposal) && self.proposal.is_some() {
             return is_proposed;
         }
         follower.is_in_isr || follower.is_joining || is_proposed
@@ -371,7 +371,7 @@ impl Leader {
     ) -> Option<Proposal> {
         let needed = committed.max(self.epoch_start);
         // Below the minimum ISR the high watermark stands still, so a stalled follower reaches it.
-        let keeps_up = |it: &Follower| it.lag_ms == 0 || is_planted(AnyBug::ReadmitStalledFollower);
+        let keeps_up = |it: &Follower| it.lag_ms == 0 || is_planted(Bug::ReadmitStalledFollower);
         let joins = |it: &Follower| it.may_join() && it.ack_end >= needed && keeps_up(it);
         let stays = |it: &Follower| it.is_in_isr && it.lag_ms <= limits.any_ms;
         let mut wanted: Vec<_> =

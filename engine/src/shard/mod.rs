@@ -113,17 +113,6 @@ use crate::{
     types::{PartitionIndex, ShardId, TopicPartition, owner::owner_of},
 };
 
-// What the conversions of released messages need.
-pub(crate) use self::{
-    api::query::OpenLogs,
-    groups::GroupCall,
-    messaging::outlet::{Closed, ConvertingMesh, Outlet},
-    requests::Request,
-};
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::survey;
-pub use crate::released::shard::Parts;
-
 /// A handle to the shard of the calling thread; clones are the same shard.
 pub struct Shard<E: Env> {
     inner: Rc<Inner<E>>,
@@ -135,7 +124,7 @@ impl<E: Env> Clone for Shard<E> {
     }
 }
 
-/// What a shard is made of. See [`Shard::start_with`].
+/// What a shard is made of. See [`Shard::start`].
 #[non_exhaustive]
 pub struct ShardSetup<E: Env> {
     /// Which shard this is.
@@ -293,11 +282,6 @@ impl<E: Env> Shard<E> {
         indexes
             .map(|index| TopicPartition { topic: topic.id, partition: PartitionIndex(index) })
             .filter(|partition| self.owner(*partition) == self.id())
-    }
-
-    /// Counts a message that is sent without the postbox.
-    pub(crate) fn count_hop(&self) {
-        self.postbox().count_hop();
     }
 
     fn postbox(&self) -> &Rc<Postbox<E>> {

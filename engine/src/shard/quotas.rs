@@ -18,7 +18,7 @@ use crate::{
     quota::{Account, Clients, Key, Settings, Usage},
     shard::{
         Shard,
-        messaging::{message::ShardMessage, postbox::COLLECTOR},
+        messaging::{message::Message, postbox::COLLECTOR},
     },
 };
 
@@ -116,7 +116,7 @@ impl<E: Env> Shard<E> {
                     COLLECTOR => clients.borrow_mut().take_untold(),
                     _ => clients.borrow_mut().take_report(),
                 });
-                let message = || ShardMessage::Usage(used.clone());
+                let message = || Message::Usage(used.clone());
                 match shard.id() {
                     _ if used.is_empty() => break,
                     // A shard with a full queue is so slow that its clients are held back anyway.

@@ -8,7 +8,7 @@ use crate::{
     shard::{
         Shard,
         messaging::{
-            message::{Envelope, ShardMessage},
+            message::{Envelope, Message},
             postbox::Waiter,
         },
         sync::{join::Join, signal::Signal},
@@ -88,14 +88,14 @@ impl<E: Env> Shard<E> {
         let handler: Handler<E> = Box::new(|shard, _, _| work(shard));
         let (from, request) = (self.id(), Envelope::new(handler));
         self.postbox().count_hop();
-        self.postbox().post_message(to, ShardMessage::Request { from, token: 0, request });
+        self.postbox().post_message(to, Message::Request { from, token: 0, request });
     }
 
     async fn send_to_other(&self, to: ShardId, request: impl Request<E>) -> Join<Envelope> {
         let handler: Handler<E> =
             Box::new(|shard, from, token| shard.respond(from, token, request));
         let (join, from, request) = (Join::new(1), self.id(), Envelope::new(handler));
-        let message = |token| ShardMessage::Request { from, token, request };
+        let message = |token| Message::Request { from, token, request };
         self.send_request(to, Waiter::Typed(join.slot(0)), message).await;
         join
     }
@@ -105,7 +105,7 @@ impl<E: Env> Shard<E> {
         &self,
         to: ShardId,
         waiter: Waiter,
-        message: impl FnOnce(u64) -> ShardMessage,
+        message: impl FnOnce(u64) -> Message,
     ) {
         if self.postbox().request(to, waiter, message).await.is_err() {
             self.begin_stop();
@@ -124,7 +124,7 @@ impl<E: Env> Shard<E> {
         self.env().spawn(async move {
             let response = Envelope::new(serving.await);
             postbox.count_hop();
-            postbox.post_message(to, ShardMessage::Response { token, response });
+            postbox.post_message(to, Message::Response { token, response });
         });
     }
 

@@ -12,7 +12,6 @@ mod many_shards;
 mod metrics;
 mod moving;
 mod notices;
-mod released;
 mod rounds;
 mod shortage;
 mod stalled;
@@ -29,7 +28,7 @@ use std::{
     time::Duration,
 };
 
-use super::{calls::Call, join::Join, lifecycle::images, message::ShardMessage, requests::Stop, *};
+use super::{calls::Call, join::Join, lifecycle::images, message::Message, requests::Stop, *};
 use crate::{
     batch::{Accepted, HEADER_BYTES, Header},
     config::BrokerConfig,
@@ -70,7 +69,7 @@ fn beside_a_silent_shard<T: Future<Output = ()> + 'static>(
 
 /// One of `count` shards, with one log directory.
 async fn start(
-    context: ShardContext<ShardMessage>,
+    context: ShardContext<Message>,
     path: PathBuf,
     count: u16,
     image: Arc<Image>,
@@ -79,7 +78,7 @@ async fn start(
     let directory = LogDirectory::new(&context.env, &context.pool, path, disk, DiskHealth::new());
     let setup =
         ShardSetup::new(context.id, count, context.env, context.pool, vec![directory], image);
-    Shard::start_with(setup, context.mesh, None).await
+    Shard::start(setup, context.mesh, None).await
 }
 
 /// The metadata of a new node in `dir` with one topic of two partitions.
@@ -87,10 +86,10 @@ fn image_with_topic(dir: &Path, name: &str) -> Arc<Image> {
     let mut broker = BrokerConfig::default();
     broker.log_dirs = vec![dir.into()];
     let broker = Arc::new(broker);
-    let start = || writer::start(broker.clone(), &DiskHealth::new(), Box::new(|_| {}));
+    let start = || writer::start(broker.clone(), &DiskHealth::new(), Box::new(|_| {}), 1);
     let (handle, _) = start().expect("starts");
     let topic = NewTopic { partitions: 2, ..NewTopic::with_defaults(name) };
-    handle.call(Command::CreateTopic(topic)).expect("made");
+    handle.execute(Command::CreateTopic(topic)).expect("made");
     handle.stop();
     let (handle, image) = start().expect("starts again");
     handle.stop();

@@ -13,7 +13,7 @@ use crate::{
     limits::TIER_OBJECT_BYTES_MAX,
     log::{FRAME_BYTES, Format},
     meta::{CLUSTER_METADATA, Image, Saved, SavedTopic},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     txn::TRANSACTION_STATE_TOPIC,
     types::{Tier, TierId, TopicId},
 };
@@ -110,7 +110,7 @@ impl Age {
             || (self.generation == 1 && own == 1 && self.version > image.version());
         let text = "the bucket has later metadata than this broker, which was started from an \
                     older copy of its disk, or is cut off from its cluster";
-        match is_later && !is_planted(AnyBug::TrustCopiedDisk) {
+        match is_later && !is_planted(Bug::TrustCopiedDisk) {
             true => Err(Error::new(Kind::Fenced, text)),
             false => Ok(()),
         }

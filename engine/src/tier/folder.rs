@@ -22,7 +22,7 @@ use crate::{
         TIER_PAGE_RANGES, TIER_REQUESTS_AT_ONCE,
     },
     meta::SavedTopic,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::{LeaderEpoch, Offset, PartitionIndex, Tier, TierId},
 };
 
@@ -115,7 +115,7 @@ impl Folder {
 
     /// Replaces the manifest that has `version` (rule 2).
     pub(crate) async fn write(&self, manifest: &Manifest, version: Version) -> Result<Version> {
-        let condition = match is_planted(AnyBug::OverwriteManifest) {
+        let condition = match is_planted(Bug::OverwriteManifest) {
             true => Condition::None,
             false => Condition::Unchanged(version),
         };
@@ -150,7 +150,7 @@ impl Folder {
         epoch: LeaderEpoch,
     ) -> Result<Claimed> {
         self.check_writer(&manifest, owner, epoch)?;
-        if is_planted(AnyBug::KeepTerm) && manifest.writer().term > 0 {
+        if is_planted(Bug::KeepTerm) && manifest.writer().term > 0 {
             return Ok((manifest, version));
         }
         manifest.begin_term(owner, epoch);
@@ -351,7 +351,7 @@ impl Folder {
                 opened.to_mut().replace(self.page(manifest, &entry).await?.ranges());
             }
         }
-        let is_orphan = |name: &Name| match is_planted(AnyBug::SweepLaterTerms) {
+        let is_orphan = |name: &Name| match is_planted(Bug::SweepLaterTerms) {
             _ if name.kind == ObjectKind::Page => manifest.is_orphan(*name),
             true => !opened.lists(*name),
             false => opened.is_orphan(*name),

@@ -16,7 +16,7 @@ use crate::{
     io::bucket::BucketError,
     limits::{TIER_OBJECT_BYTES_MAX, TIER_PARTS_PER_RANGE},
     log::FRAME_BYTES,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
 };
 
 /// The newest unlisted indexes that are read to tell whether a manifest is the latest.
@@ -55,7 +55,7 @@ impl Folder {
     /// a later write of the manifest.
     pub(crate) async fn check_latest(&self, found: &Claimed, is_backup: bool) -> Result<bool> {
         let (manifest, version) = found;
-        if is_planted(AnyBug::TrustOlderManifest) {
+        if is_planted(Bug::TrustOlderManifest) {
             return Ok(false);
         }
         let sizes = self.list_all(manifest.ranges().last().map(|last| self.key(last.id))).await?;

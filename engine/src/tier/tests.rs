@@ -12,7 +12,7 @@ use crate::{
     io::buf::{Chain, Slice},
     limits::TIER_PAGE_RANGES,
     log::{Aborted, AbortedIndex, FRAME_BYTES, Format, ProducerSnapshot},
-    meta::{MetaRecord, replicated},
+    meta::{Record, replicated},
     types::{LeaderEpoch, Offset, ProducerId, TierId},
 };
 
@@ -82,8 +82,8 @@ fn manifest() -> Manifest {
 
 fn backup() -> Vec<u8> {
     let overrides = [("log.retention.ms".to_owned(), "-1".to_owned())].into();
-    let settings = MetaRecord::BrokerConfigChanged { node: None, overrides };
-    let records = [MetaRecord::ProducerIdsReserved(1000), settings];
+    let settings = Record::BrokerConfigChanged { node: None, overrides };
+    let records = [Record::ProducerIdsReserved(1000), settings];
     let records = replicated::encode_records(&records);
     let content = [&OWNER.0[..], &[0; 16], &[0, 2], b"id", &records].concat();
     Format { magic: *b"MRTB", version: 1 }.encode(&content)

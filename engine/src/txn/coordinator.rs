@@ -23,7 +23,7 @@ use crate::{
         LISTED_AT_A_TIME, TRANSACTION_CALLS_HELD, TRANSACTION_HOLD_MS, TRANSACTION_TIMEOUT_GAP_MS,
         TRANSACTIONAL_ID_BYTES, TRANSACTIONAL_IDS_EXPIRED_AT_ONCE,
     },
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::{ProducerId, ProducerIdAndEpoch},
 };
 
@@ -134,10 +134,10 @@ impl Coordinator {
         let markers =
             self.timers.open().iter().filter_map(|(_, id)| markers_of(id, &self.transactions[id]));
         let mut out = Actions { markers: markers.collect(), ..Actions::default() };
-        if is_planted(AnyBug::ForgetPreparedMarkers) {
+        if is_planted(Bug::ForgetPreparedMarkers) {
             out.markers.iter_mut().for_each(|it| drop(it.partitions.pop_first()));
         }
-        if is_planted(AnyBug::AbortPreparedCommit) {
+        if is_planted(Bug::AbortPreparedCommit) {
             out.markers.iter_mut().for_each(|it| it.outcome = Marker::Abort);
         }
         out

@@ -6,7 +6,7 @@ use super::call::{End, Partition, Refusal};
 use crate::{
     batch::Marker,
     limits::PRODUCER_ID_RANGE,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::{ProducerId, ProducerIdAndEpoch},
 };
 
@@ -124,7 +124,7 @@ impl Transaction {
     ) -> Self {
         assert!(!self.state.is_open(), "an open transaction is aborted first");
         let is_bumped = caller.is_some() && caller == self.previous;
-        let step = i16::from(!is_bumped && !is_planted(AnyBug::KeepProducerEpoch));
+        let step = i16::from(!is_bumped && !is_planted(Bug::KeepProducerEpoch));
         // A mirrored log may know a producer of the source with the same low ID.
         let is_outdated = self.producer.id.0 < PRODUCER_ID_RANGE && fresh_id.0 >= PRODUCER_ID_RANGE;
         let producer = match self.producer.epoch.saturating_add(step) {
@@ -151,7 +151,7 @@ impl Transaction {
     /// epoch from InitProducerId or EndTxn.
     pub(super) fn fence(&self, may_recover: bool) -> Self {
         assert_eq!(self.state, State::Ongoing, "a decided outcome never changes");
-        let step = i16::from(!is_planted(AnyBug::KeepProducerEpoch));
+        let step = i16::from(!is_planted(Bug::KeepProducerEpoch));
         let epoch = self.producer.epoch.saturating_add(step);
         Self {
             producer: ProducerIdAndEpoch { epoch, ..self.producer },

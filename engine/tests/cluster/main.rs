@@ -36,7 +36,7 @@ use machine::Sickness;
 use millrace_engine::{
     io::fake::Random,
     notice::{self, Level},
-    planted::{AnyBug, plant_any, remove_planted},
+    planted::{Bug, plant, remove_planted},
 };
 use store::Trouble;
 use tiers::{
@@ -156,12 +156,8 @@ fn a_seed_replays_exactly() {
 }
 
 /// Some seed must end with a violation that `counts`, and must pass without the bug.
-fn assert_found(
-    bug: AnyBug,
-    run: impl Fn(u64) -> Result<u64, String>,
-    counts: impl Fn(&str) -> bool,
-) {
-    plant_any(bug);
+fn assert_found(bug: Bug, run: impl Fn(u64) -> Result<u64, String>, counts: impl Fn(&str) -> bool) {
+    plant(bug);
     let caught = (0..PLANTED_SEEDS).find(|seed| {
         let violation = run(*seed).err();
         println!("{bug:?}: seed {seed}: {violation:?}");
@@ -172,47 +168,47 @@ fn assert_found(
     run(seed).unwrap_or_else(|violation| panic!("seed {seed} without the bug: {violation}"));
 }
 
-fn assert_caught(bug: AnyBug, faults: &[Fault]) {
+fn assert_caught(bug: Bug, faults: &[Fault]) {
     assert_found(bug, |seed| run(seed, faults), |it| !it.starts_with(world::LIVENESS));
 }
 
 #[test]
 fn rule_1_a_commit_without_the_followers_is_caught() {
-    assert_caught(AnyBug::CommitWithoutFollowers, &[Fault::Pause, Fault::Heal]);
+    assert_caught(Bug::CommitWithoutFollowers, &[Fault::Pause, Fault::Heal]);
 }
 
 #[test]
 fn rule_2_a_leader_that_shrinks_the_isr_by_itself_is_caught() {
-    assert_caught(AnyBug::TrustOwnProposal, &[Fault::CutOffLeader]);
+    assert_caught(Bug::TrustOwnProposal, &[Fault::CutOffLeader]);
 }
 
 #[test]
 fn rule_3_a_follower_that_stays_with_its_old_leader_is_caught() {
-    assert_caught(AnyBug::FollowOldLeader, &[Fault::DeposedLeader]);
+    assert_caught(Bug::FollowOldLeader, &[Fault::DeposedLeader]);
 }
 
 #[test]
 fn rule_4_a_restarted_leader_in_its_old_epoch_is_caught() {
-    assert_caught(AnyBug::KeepEpochAfterRestart, &[Fault::LostTail]);
+    assert_caught(Bug::KeepEpochAfterRestart, &[Fault::LostTail]);
 }
 
 #[test]
 fn rule_5_a_follower_that_does_not_truncate_is_caught() {
-    assert_caught(AnyBug::SkipTruncation, &[Fault::CutOffLeader]);
+    assert_caught(Bug::SkipTruncation, &[Fault::CutOffLeader]);
 }
 
 #[test]
 fn rule_6_an_electable_replica_without_a_log_is_caught() {
-    assert_caught(AnyBug::TrustMissingReplica, &[Fault::WipeInOutage]);
+    assert_caught(Bug::TrustMissingReplica, &[Fault::WipeInOutage]);
 }
 
 #[test]
 fn rule_6_an_electable_replica_with_a_damaged_journal_is_caught() {
-    assert_caught(AnyBug::TrustDamagedJournal, &[Fault::Damage(Files::Journals, Outage::AllNodes)]);
+    assert_caught(Bug::TrustDamagedJournal, &[Fault::Damage(Files::Journals, Outage::AllNodes)]);
 }
 
 /// Some seed with this one sick node must end with the `violation`.
-fn assert_harms(bug: AnyBug, fault: (Sickness, Target), settings: &[&str], violation: &str) {
+fn assert_harms(bug: Bug, fault: (Sickness, Target), settings: &[&str], violation: &str) {
     let faults = [Fault::OneSickNode(fault.0, fault.1)];
     let run = |seed| run_world(World::with_settings(seed, settings), &faults);
     assert_found(bug, run, |it| it.starts_with(violation));
@@ -221,26 +217,26 @@ fn assert_harms(bug: AnyBug, fault: (Sickness, Target), settings: &[&str], viola
 #[test]
 fn a_controller_that_keeps_the_quorum_on_a_hung_disk_pauses_writes() {
     let fault = (Sickness::HungDisk, Target::QuorumLeader);
-    assert_harms(AnyBug::KeepQuorumWhenSick, fault, &["min.insync.replicas=2"], PAUSED);
+    assert_harms(Bug::KeepQuorumWhenSick, fault, &["min.insync.replicas=2"], PAUSED);
 }
 
 #[test]
 fn a_full_node_that_is_judged_by_its_heartbeats_serves_stale_metadata() {
     let fault = (Sickness::OverrunDisk, Target::QuorumFollower);
-    assert_harms(AnyBug::TrustHeartbeats, fault, &["min.insync.replicas=2"], STALE);
+    assert_harms(Bug::TrustHeartbeats, fault, &["min.insync.replicas=2"], STALE);
 }
 
 #[test]
 fn a_stuck_shard_that_is_not_detected_pauses_writes() {
     let fault = (Sickness::StuckShard, Target::QuorumFollower);
-    assert_harms(AnyBug::IgnoreStuckShard, fault, &["min.insync.replicas=2"], PAUSED);
+    assert_harms(Bug::IgnoreStuckShard, fault, &["min.insync.replicas=2"], PAUSED);
 }
 
 #[test]
 fn a_stalled_follower_that_is_readmitted_makes_the_isr_flap() {
     let fault = (Sickness::HungDisk, Target::QuorumFollower);
     let settings = ["min.insync.replicas=3", "replica.lag.time.max.ms=1000"];
-    assert_harms(AnyBug::ReadmitStalledFollower, fault, &settings, FLAPPING);
+    assert_harms(Bug::ReadmitStalledFollower, fault, &settings, FLAPPING);
 }
 
 /// With a short `replica.lag.time.max.ms`, the operator has asked for slow followers to be dropped.
@@ -268,7 +264,7 @@ fn a_disk_that_is_slower_than_its_peers_leaves_the_isrs_stays_out_and_returns() 
 #[test]
 fn nodes_that_give_up_although_all_are_slow_stop_reads() {
     let run = |seed| run_slowly(seed, Fault::SlowCluster);
-    assert_found(AnyBug::WithdrawWheneverSlow, run, |it| it.starts_with(UNREADABLE));
+    assert_found(Bug::WithdrawWheneverSlow, run, |it| it.starts_with(UNREADABLE));
 }
 
 fn run_operator(seed: u64, mistakes: &[Mistake]) -> Result<u64, String> {
@@ -353,11 +349,11 @@ fn a_torn_batch_on_a_replica_that_never_acknowledged_it_is_no_last_copy() {
 #[test]
 fn each_bug_that_turns_an_operators_mistake_into_a_loss_is_caught() {
     let bugs = [
-        (AnyBug::ElectWithoutComparingLogs, Mistake::KeepFollowersLog, NOT_SERVED),
-        (AnyBug::ElectWhenAllAreEmpty, Mistake::UnmountedReplicas, UNASKED),
-        (AnyBug::TruncateWithoutProof, Mistake::HastyElection, LAST_COPY),
-        (AnyBug::ExpireByOwnView, Mistake::WrongClock, LAST_COPY),
-        (AnyBug::ExpireByOwnView, Mistake::WrongSettings, LAST_COPY),
+        (Bug::ElectWithoutComparingLogs, Mistake::KeepFollowersLog, NOT_SERVED),
+        (Bug::ElectWhenAllAreEmpty, Mistake::UnmountedReplicas, UNASKED),
+        (Bug::TruncateWithoutProof, Mistake::HastyElection, LAST_COPY),
+        (Bug::ExpireByOwnView, Mistake::WrongClock, LAST_COPY),
+        (Bug::ExpireByOwnView, Mistake::WrongSettings, LAST_COPY),
     ];
     for (bug, mistake, violation) in bugs {
         assert_found(bug, |seed| run_operator(seed, &[mistake]), |it| it.starts_with(violation));
@@ -375,33 +371,33 @@ fn transactions_are_atomic_isolated_and_fenced() {
 }
 
 /// Some seed must violate the `rule` itself, whatever else the bug breaks.
-fn assert_violates(bug: AnyBug, rule: &str, faults: &[Fault]) {
+fn assert_violates(bug: Bug, rule: &str, faults: &[Fault]) {
     assert_found(bug, |seed| run_transactions(seed, faults), |it| it.starts_with(rule));
 }
 
 #[test]
 fn a_marker_that_a_fail_over_loses_breaks_atomicity() {
-    assert_violates(AnyBug::ForgetPreparedMarkers, "atomicity", &[Fault::InterruptedCommit]);
+    assert_violates(Bug::ForgetPreparedMarkers, "atomicity", &[Fault::InterruptedCommit]);
 }
 
 #[test]
 fn an_outcome_that_a_fail_over_changes_breaks_atomicity() {
-    assert_violates(AnyBug::AbortPreparedCommit, "atomicity", &[Fault::InterruptedCommit]);
+    assert_violates(Bug::AbortPreparedCommit, "atomicity", &[Fault::InterruptedCommit]);
 }
 
 #[test]
 fn a_read_past_the_last_stable_offset_breaks_isolation() {
-    assert_violates(AnyBug::ReadPastStableOffset, "isolation", &[Fault::Heal]);
+    assert_violates(Bug::ReadPastStableOffset, "isolation", &[Fault::Heal]);
 }
 
 #[test]
 fn a_late_write_that_is_not_verified_breaks_isolation() {
-    assert_violates(AnyBug::SkipVerification, "isolation", &[Fault::Heal]);
+    assert_violates(Bug::SkipVerification, "isolation", &[Fault::Heal]);
 }
 
 #[test]
 fn a_new_instance_with_the_old_epoch_breaks_fencing() {
-    assert_violates(AnyBug::KeepProducerEpoch, "fencing", &[Fault::Heal]);
+    assert_violates(Bug::KeepProducerEpoch, "fencing", &[Fault::Heal]);
 }
 
 fn run_mirrors(seed: u64, faults: &[Fault]) -> Result<u64, String> {
@@ -416,13 +412,13 @@ fn racing_mirrors_give_each_offset_one_record() {
 #[test]
 fn a_bug_against_each_mirror_rule_is_caught() {
     let bugs = [
-        (AnyBug::ProduceToMirror, "mirror rule 1"),
-        (AnyBug::CopyAfterSeal, "mirror rule 1"),
-        (AnyBug::CopyAtAnyOffset, "mirror rule 2"),
-        (AnyBug::AcknowledgeUncommittedCopy, "is committed, but"),
-        (AnyBug::KeepSourceEpoch, "mirror rule 3"),
-        (AnyBug::ShareProducerIds, "mirror rule 5"),
-        (AnyBug::OpenWithTransaction, "mirror rule 6"),
+        (Bug::ProduceToMirror, "mirror rule 1"),
+        (Bug::CopyAfterSeal, "mirror rule 1"),
+        (Bug::CopyAtAnyOffset, "mirror rule 2"),
+        (Bug::AcknowledgeUncommittedCopy, "is committed, but"),
+        (Bug::KeepSourceEpoch, "mirror rule 3"),
+        (Bug::ShareProducerIds, "mirror rule 5"),
+        (Bug::OpenWithTransaction, "mirror rule 6"),
     ];
     for (bug, violation) in bugs {
         assert_found(bug, |seed| run_mirrors(seed, &[Fault::Heal]), |it| it.contains(violation));
@@ -447,8 +443,8 @@ fn watched_fetches_match_plain_ones_and_lose_no_wake_up() {
 #[test]
 fn a_watch_that_misses_a_change_is_caught() {
     let bugs = [
-        (AnyBug::MarkWithoutWaking, watchers::NOT_WOKEN),
-        (AnyBug::SkipWatchRenewal, watchers::OUTDATED),
+        (Bug::MarkWithoutWaking, watchers::NOT_WOKEN),
+        (Bug::SkipWatchRenewal, watchers::OUTDATED),
     ];
     for (bug, violation) in bugs {
         assert_found(bug, run_watchers, |it| it.starts_with(violation));
@@ -468,13 +464,13 @@ fn a_share_group_finishes_every_record_and_none_returns() {
 #[test]
 fn a_share_response_before_the_save_brings_records_back() {
     let run = |seed| run_queue(seed, &[Fault::InterruptedAcknowledgement]);
-    assert_found(AnyBug::AcknowledgeBeforeSave, run, |it| it.starts_with(queue::RETURNED));
+    assert_found(Bug::AcknowledgeBeforeSave, run, |it| it.starts_with(queue::RETURNED));
 }
 
 #[test]
 fn a_share_token_that_is_ignored_brings_records_back() {
     let run = |seed| run_queue(seed, &[Fault::DeposedLeader]);
-    assert_found(AnyBug::IgnoreShareToken, run, |it| it.starts_with(queue::RETURNED));
+    assert_found(Bug::IgnoreShareToken, run, |it| it.starts_with(queue::RETURNED));
 }
 
 fn run_registries(seed: u64, faults: &[Fault]) -> Result<u64, String> {
@@ -490,8 +486,8 @@ fn racing_registries_give_an_id_one_schema_and_lose_none() {
 #[test]
 fn a_bug_against_each_registry_rule_is_caught() {
     let bugs = [
-        (AnyBug::AppendSchemaAtAnyOffset, Fault::Heal, schemas::REUSED),
-        (AnyBug::TrustSchemaLeader, Fault::IsolatedSchemaLeader, schemas::UNKNOWN),
+        (Bug::AppendSchemaAtAnyOffset, Fault::Heal, schemas::REUSED),
+        (Bug::TrustSchemaLeader, Fault::IsolatedSchemaLeader, schemas::UNKNOWN),
     ];
     for (bug, fault, violation) in bugs {
         assert_found(bug, |seed| run_registries(seed, &[fault]), |it| it.starts_with(violation));
@@ -523,7 +519,7 @@ fn run_briefly(mut world: World, fault: TierFault) -> Result<u64, String> {
 }
 
 /// Some seed with this one fault must have one of the `violations`.
-fn assert_breaks_tier(bug: AnyBug, violations: &[&str], fault: TierFault) {
+fn assert_breaks_tier(bug: Bug, violations: &[&str], fault: TierFault) {
     let is_lossy = matches!(fault, TierFault::UncleanElection);
     let kind = if is_lossy { TierRun::Lossy } else { TierRun::Clean };
     let run = |seed| run_briefly(World::with_tiers(seed, kind), fault);
@@ -540,43 +536,43 @@ fn tier_rule_1_an_upload_of_unstable_records_is_caught() {
         run_briefly(world, TierFault::DeleteRecords)
     };
     let counts = |it: &str| it.contains("tier rule 1") || it.contains("isolation");
-    assert_found(AnyBug::UploadUnstableRecords, run, counts);
+    assert_found(Bug::UploadUnstableRecords, run, counts);
 }
 
 #[test]
 fn tier_rule_2_a_manifest_write_without_a_condition_is_caught() {
-    assert_breaks_tier(AnyBug::OverwriteManifest, &["tier rule 2"], STORE_ERRORS);
+    assert_breaks_tier(Bug::OverwriteManifest, &["tier rule 2"], STORE_ERRORS);
 }
 
 #[test]
 fn tier_rule_3_a_claim_without_a_new_term_is_caught() {
-    assert_breaks_tier(AnyBug::KeepTerm, &["tier rule 3"], STORE_ERRORS);
+    assert_breaks_tier(Bug::KeepTerm, &["tier rule 3"], STORE_ERRORS);
 }
 
 #[test]
 fn tier_rule_4_a_deletion_before_the_upload_is_caught() {
-    assert_breaks_tier(AnyBug::DeleteBeforeUpload, &["tier rule 4", HIDDEN], STORE_OUTAGE);
+    assert_breaks_tier(Bug::DeleteBeforeUpload, &["tier rule 4", HIDDEN], STORE_OUTAGE);
 }
 
 #[test]
 fn tier_rule_4_a_sweep_of_a_later_term_is_caught() {
-    assert_breaks_tier(AnyBug::SweepLaterTerms, &["tier rule 4"], TierFault::StaleUploader);
+    assert_breaks_tier(Bug::SweepLaterTerms, &["tier rule 4"], TierFault::StaleUploader);
 }
 
 #[test]
 fn tier_rule_5_an_unclean_leader_that_ignores_the_bucket_is_caught() {
     let fault = TierFault::UncleanElection;
-    assert_breaks_tier(AnyBug::IgnoreBucketAfterUncleanElection, &[REPLACED, HIDDEN], fault);
+    assert_breaks_tier(Bug::IgnoreBucketAfterUncleanElection, &[REPLACED, HIDDEN], fault);
 }
 
 #[test]
 fn tier_rule_6_a_reset_while_the_manifest_is_unknown_is_caught() {
-    assert_breaks_tier(AnyBug::ResetWhileUnknown, &[HIDDEN], TierFault::CrashInOutage);
+    assert_breaks_tier(Bug::ResetWhileUnknown, &[HIDDEN], TierFault::CrashInOutage);
 }
 
 #[test]
 fn a_tier_backup_that_compaction_has_overtaken_is_caught() {
-    assert_breaks_tier(AnyBug::UploadAfterCompaction, &[COPY], TierFault::LongOutage);
+    assert_breaks_tier(Bug::UploadAfterCompaction, &[COPY], TierFault::LongOutage);
 }
 
 fn run_bucket_mistake(seed: u64, mistake: BucketMistake) -> Result<u64, String> {
@@ -595,10 +591,10 @@ fn an_operators_mistakes_with_a_bucket_lose_no_record() {
 #[test]
 fn each_bug_that_turns_a_mistake_with_a_bucket_into_a_loss_is_caught() {
     let bugs = [
-        (AnyBug::TrustOlderManifest, BucketMistake::OlderManifest),
-        (AnyBug::TrustCopiedDisk, BucketMistake::Clone),
-        (AnyBug::ServeUncheckedLog, BucketMistake::LostDirectory),
-        (AnyBug::AdoptStartBeyondBucket, BucketMistake::LateTiering),
+        (Bug::TrustOlderManifest, BucketMistake::OlderManifest),
+        (Bug::TrustCopiedDisk, BucketMistake::Clone),
+        (Bug::ServeUncheckedLog, BucketMistake::LostDirectory),
+        (Bug::AdoptStartBeyondBucket, BucketMistake::LateTiering),
     ];
     for (bug, mistake) in bugs {
         assert_found(bug, |seed| run_bucket_mistake(seed, mistake), |it| it.starts_with(LOST));

@@ -10,7 +10,7 @@ use std::{
 };
 
 use millrace_engine::{
-    cluster::{Node, NodeOptions, SharedStatus, Storage},
+    cluster::{Node, NodeOptions, SharedStatus},
     error::Result,
     io::{
         Clock, Disk, Entropy, Spawn,
@@ -28,7 +28,7 @@ use millrace_engine::{
     meta::Image,
     shard::{
         History, LogDirectory, Loss, OfflinePartitions, Replication, Shard, ShardSetup, Tiering,
-        join::Join, message::ShardMessage,
+        join::Join, message::Message,
     },
     types::{ShardId, TopicPartition},
 };
@@ -71,7 +71,7 @@ pub struct Process {
     /// Each shard, once it has opened its logs.
     shards: RefCell<Vec<Option<Shard<FakeEnv>>>>,
     /// The queues to the shards, and the version of the last image that each was given.
-    feed: RefCell<Option<(Remote<ShardMessage>, Vec<u64>)>>,
+    feed: RefCell<Option<(Remote<Message>, Vec<u64>)>>,
     image: RefCell<Option<Arc<Image>>>,
     failure: RefCell<Option<String>>,
     /// It has reported the faults of its logs, and may be unfenced.
@@ -226,7 +226,7 @@ impl Process {
         let Some(((remote, given), image)) = feed.as_mut().zip(image) else { return };
         for (shard, given) in (0..).map(ShardId).zip(given) {
             if *given < image.version()
-                && remote.try_send(shard, ShardMessage::Image(image.clone())).is_ok()
+                && remote.try_send(shard, Message::Image(image.clone())).is_ok()
             {
                 *given = image.version();
             }
@@ -265,8 +265,7 @@ impl Startup {
             process.image.replace(Some(image));
             process.feed_shards();
         });
-        let disk = self.disk.clone();
-        self.node.start(Storage { disk, directory, converted: Vec::new(), publish }).await?;
+        self.node.open(self.disk.clone(), directory, None, publish).await?;
         let (image, history) = self.node.joined().await?;
         match history.loss {
             Loss::None => replay_journals_after_kill(&self.disk, Path::new(LOG_DIRECTORY)).await?,
@@ -313,7 +312,7 @@ impl Startup {
                 (self.node.clone(), join.slot(id.into()), self.bucket.clone());
             let (replication, place) = ((!self.is_alone).then_some(replication), self.place);
             env.spawn(async move {
-                let shard = Box::pin(Shard::start_with(setup, mesh, replication)).await;
+                let shard = Box::pin(Shard::start(setup, mesh, replication)).await;
                 process.shards.borrow_mut()[usize::from(id)] = Some(shard.clone());
                 shard.vitals().into_iter().for_each(|vitals| node.watch(vitals));
                 if process.is_scrubbing.get() {

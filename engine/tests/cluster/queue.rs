@@ -8,7 +8,7 @@ use millrace_engine::{
         Clock,
         fake::{FakeEnv, Random},
     },
-    shard::{Delivered, Shard, ShareSession},
+    shard::{Delivered, DownloadBudget, Receipt, Shard, ShareSession},
     share::{FetchLimits, Outcome},
     types::{LeaderEpoch, Offset, TopicPartition},
 };
@@ -144,7 +144,10 @@ impl Queue {
         for _ in 0..10 {
             let (known, limits) =
                 (self.confirmations(), FetchLimits::new(random.pick(&[1, 4, 50])));
-            for (id, result) in session.fetch(&wanted, limits, Duration::from_millis(100)).await {
+            let receipt = Receipt::new(&DownloadBudget::new(usize::MAX));
+            receipt.confirm();
+            let wait = Duration::from_millis(100);
+            for (id, result) in session.fetch(&wanted, limits, wait, &receipt).await {
                 let Ok(delivered) = result else { return };
                 self.ledger.borrow_mut().deliver(id, &delivered, known);
                 let longest_ms = if random.chance(12) { 3_000 } else { 20 };

@@ -32,7 +32,7 @@ use millrace_engine::{
     },
     limits::{HEARTBEAT_INTERVAL, PEER_CONNECT_TIMEOUT, SCALED_BUDGET_MIN_BYTES},
     meta::{Image, LocalMetadata, MetaHandle, writer::Submission},
-    shard::{ControllerRequests, History, Loss, Replication, Vitals, message::ShardMessage},
+    shard::{ControllerRequests, History, Loss, Replication, Vitals, message::Message},
     types::ShardId,
 };
 
@@ -51,7 +51,7 @@ enum Order {
     Submit(Submission),
     Forward(ControllerRequests),
     /// The shards have started.
-    Attach(Remote<ShardMessage>),
+    Attach(Remote<Message>),
     /// A shard has opened its logs, and is to make progress from now on.
     Watch(Vitals),
     GoOnline,
@@ -206,7 +206,7 @@ impl Control {
         }))
     }
 
-    pub(super) fn attach(&self, shards: Remote<ShardMessage>) {
+    pub(super) fn attach(&self, shards: Remote<Message>) {
         self.link.order(Order::Attach(shards));
     }
 
@@ -237,7 +237,7 @@ impl Control {
 #[derive(Default)]
 struct ShardFeed {
     /// The shards, and the version that each has been given.
-    shards: RefCell<Option<(Remote<ShardMessage>, Vec<u64>)>>,
+    shards: RefCell<Option<(Remote<Message>, Vec<u64>)>>,
     newest: RefCell<Option<Arc<Image>>>,
     must_stop: Cell<bool>,
 }
@@ -251,14 +251,14 @@ impl ShardFeed {
         };
         for (shard, given) in (0..).map(ShardId).zip(given) {
             if *given < image.version()
-                && remote.try_send(shard, ShardMessage::Image(image.clone())).is_ok()
+                && remote.try_send(shard, Message::Image(image.clone())).is_ok()
             {
                 *given = image.version();
             }
         }
     }
 
-    fn remote(&self) -> Option<Remote<ShardMessage>> {
+    fn remote(&self) -> Option<Remote<Message>> {
         self.shards.borrow().as_ref().map(|(remote, _)| remote.clone())
     }
 }
@@ -290,7 +290,7 @@ async fn run(
         let disk = RealDisk::open(&config.log_dirs[0]).await;
         let disk =
             disk.map_err(|e| Error::from_io(&config.log_dirs[0].display().to_string(), &e))?;
-        node.open(disk, &local, publish).await?;
+        node.open(disk, local.directory(), Some(&local), publish).await?;
         let joined = node.joined().await?;
         admins.begin(&joined.0);
         Ok(Report::Joined(Box::new(local), joined))
@@ -381,7 +381,7 @@ async fn accept(
                 Some((socket, Destination::Shard(shard))) => {
                     // A follower whose link is dropped connects again.
                     if let Some(to) = feed.remote().filter(|it| usize::from(shard) < it.shards()) {
-                        drop(to.try_send(ShardId(shard), ShardMessage::Follower(socket)));
+                        drop(to.try_send(ShardId(shard), Message::Follower(socket)));
                     }
                 }
                 // A Kafka client, a port scanner or a health check.

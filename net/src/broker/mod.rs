@@ -54,7 +54,7 @@ use millrace_engine::{
     log::{ClockRecord, JournalOptions},
     meta::{Image, MetaHandle, writer},
     quota,
-    shard::{OfflinePartitions, Recovered, Scrubber, message::ShardMessage},
+    shard::{OfflinePartitions, Recovered, Scrubber, message::Message},
     types::ShardId,
 };
 
@@ -142,7 +142,7 @@ struct Ready {
 /// A running broker.
 pub struct Running {
     /// `None` on a node that is only a controller.
-    broker: Option<(Arc<Plan>, Shards<ShardMessage>)>,
+    broker: Option<(Arc<Plan>, Shards<Message>)>,
     control: Option<Control>,
     addresses: Vec<SocketAddr>,
     monitor: Arc<Monitor>,
@@ -195,8 +195,7 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
     let ((meta, image), member) = match setup {
         None => {
             let publish = publisher(route.clone(), published.clone(), watch.clone());
-            let started =
-                writer::start_for_shards(config.clone(), &health[0], publish, options.shards)?;
+            let started = writer::start(config.clone(), &health[0], publish, options.shards)?;
             sickness::adjust_reserves(&config.log_dirs);
             (started, None)
         }
@@ -468,7 +467,7 @@ impl Running {
         let end_handover = move || match remote {
             // A stuck shard has a full queue, and must not keep the others from their logs.
             Some(remote) => (0..).map(ShardId).take(remote.shards()).for_each(|shard| {
-                let _has_ended_or_is_stuck = remote.try_send(shard, ShardMessage::Stop);
+                let _has_ended_or_is_stuck = remote.try_send(shard, Message::Stop);
             }),
             None => control.iter().for_each(ControlLink::abandon_handover),
         };
@@ -503,11 +502,11 @@ fn membership(image: &Image) -> String {
     }
 }
 
-fn stop_shards(remote: &Remote<ShardMessage>) {
+fn stop_shards(remote: &Remote<Message>) {
     for shard in 0..remote.shards() {
         let shard = ShardId(u16::try_from(shard).expect("shards are bounded"));
         // A shard that has ended needs no stop.
-        let _ = remote.send(shard, ShardMessage::Stop);
+        let _ = remote.send(shard, Message::Stop);
     }
 }
 
@@ -524,11 +523,11 @@ fn publisher(
     })
 }
 
-fn give_to_all(remote: &Remote<ShardMessage>, image: &Arc<Image>) {
+fn give_to_all(remote: &Remote<Message>, image: &Arc<Image>) {
     for shard in 0..remote.shards() {
         let shard = ShardId(u16::try_from(shard).expect("shards are bounded"));
         // A shard that has ended needs no image.
-        let _ = remote.send(shard, ShardMessage::Image(image.clone()));
+        let _ = remote.send(shard, Message::Image(image.clone()));
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 
 use millrace_engine::{
-    meta::{ConfigResource, Image, MetaCommand, writer::Submission},
+    meta::{Command, ConfigResource, Image, writer::Submission},
     notice,
 };
 
@@ -16,10 +16,10 @@ pub(super) fn publish(control: &Control, image: &Image) {
         return;
     }
     let resource = ConfigResource::Broker(Some(image.node_id()));
-    let command = MetaCommand::AlterConfig { resource, changes: Vec::new(), validate_only: false };
+    let command = Command::AlterConfig { resource, changes: Vec::new(), validate_only: false };
     let (sender, receiver) = mpsc::sync_channel(1);
     let done = Box::new(move |outcome| drop(sender.send(outcome)));
-    control.meta_handle().enqueue(Submission::of(command, None, done));
+    control.meta_handle().enqueue(Submission::new(command, None, done));
     if let Ok(Err(refusal)) = receiver.recv() {
         notice!(
             error: "millrace: the other nodes may not know this node's delete.topic.enable and \

@@ -20,7 +20,7 @@ use millrace_engine::{
     limits::{CLEAN_KEYS_MAX_BYTES, CLEAN_KEYS_MIN_BYTES},
     log::CleanerLimits,
     shard::{
-        DownloadBudget, LogDirectory, Shard, ShardSetup, keep_clock_record, message::ShardMessage,
+        DownloadBudget, LogDirectory, Shard, ShardSetup, keep_clock_record, message::Message,
         signal::Signal,
     },
 };
@@ -41,7 +41,7 @@ use crate::{
     wire::Encoder,
 };
 
-pub(super) async fn run(context: ShardContext<ShardMessage>, plan: Arc<Plan>) {
+pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
     let (shard, disks) = match open(context, &plan).await {
         Ok(opened) => opened,
         Err(error) => return plan.report(Err(error)),
@@ -171,7 +171,7 @@ fn start_log_maintenance(shard: &Shard<RealEnv>, plan: &Plan) {
 }
 
 async fn open(
-    context: ShardContext<ShardMessage>,
+    context: ShardContext<Message>,
     plan: &Plan,
 ) -> Result<(Shard<RealEnv>, Vec<String>)> {
     let mut directories = Vec::with_capacity(plan.config.log_dirs.len());
@@ -207,7 +207,7 @@ async fn open(
     setup.quotas = plan.quotas;
     setup.rates = plan.rates.clone();
     setup.disk_use = plan.disk_use.clone();
-    let shard = Box::pin(Shard::start_with(setup, mesh, replication)).await;
+    let shard = Box::pin(Shard::start(setup, mesh, replication)).await;
     if let Some(((control, _), vitals)) = plan.member.as_ref().zip(shard.vitals()) {
         control.watch(vitals);
     }

@@ -6,7 +6,7 @@
 use std::{sync::mpsc, thread, time::Instant};
 
 use millrace_engine::{
-    meta::{DEFAULT_REPLICATION_FACTOR, MetaCommand, NewTopic, Refusal, writer::Submission},
+    meta::{Command, DEFAULT_REPLICATION_FACTOR, NewTopic, Refusal, writer::Submission},
     notice,
 };
 
@@ -83,7 +83,7 @@ fn create_one(
         }
         let (sender, receiver) = mpsc::sync_channel(1);
         let done = Box::new(move |outcome| drop(sender.send(outcome)));
-        plan.meta.enqueue(Submission::of(MetaCommand::CreateTopic(topic), None, done));
+        plan.meta.enqueue(Submission::new(Command::CreateTopic(topic), None, done));
         match receiver.recv_timeout(STARTUP_TOPIC_TIMEOUT).ok()? {
             Ok(_) | Err(Refusal::TopicExists(_)) => return Some(Ok(())),
             // The other brokers may still be starting.

@@ -6,7 +6,6 @@ mod mirror_copy;
 mod mirror_cut_over;
 mod mirror_kafka;
 mod protocol_levels;
-mod released_api;
 mod released_data;
 mod releases;
 mod rolling_upgrade;

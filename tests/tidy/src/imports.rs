@@ -16,7 +16,7 @@ const CRATES: [(&str, &[&str]); 6] = [
 ];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 32] = [
+const ENGINE: [(&str, &[&str]); 31] = [
     ("crc", &[]),
     ("fields", &[]),
     ("notice", &[]),
@@ -91,7 +91,6 @@ const ENGINE: [(&str, &[&str]); 32] = [
         ],
     ),
     ("shard", &["*"]),
-    ("released", &["*"]),
     ("lib", &["*"]),
 ];
 

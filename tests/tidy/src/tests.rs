@@ -303,7 +303,7 @@ fn the_shard_has_fewer_than_220_methods() {
     let block =
         |count| format!("impl<E: Env> Shard<E> {{\n{}}}\n", "    fn f() {}\n".repeat(count));
     for (count, is_reported) in [(19, false), (20, true)] {
-        let files = [("shard/mod.rs", block(200)), ("released/shard.rs", block(count))];
+        let files = [("shard/mod.rs", block(200)), ("shard/run/startup.rs", block(count))];
         let tree = files.map(|(file, text)| (format!("engine/src/{file}"), text)).into();
         assert_eq!(tidy::shard_size(&tree).is_some(), is_reported);
     }

@@ -14,7 +14,7 @@ use crate::{
     config::{BrokerConfig, Expiry, ExpiryDefaults, ExpiryFloor, NEVER},
     limits::{CLOCK_READING_AGE_MS, DISAGREEMENT_WARNING_DELAY},
     meta::Image,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::NodeId,
 };
 
@@ -38,7 +38,7 @@ impl Agreement {
     /// Compares the latest readings, and tells the shards and the peers the result.
     pub(super) fn check(&mut self, view: &QuorumView) {
         let node = self.node.clone();
-        if is_planted(AnyBug::ExpireByOwnView) {
+        if is_planted(Bug::ExpireByOwnView) {
             return node.health().set_expiry_floor(ExpiryFloor::default());
         }
         let (options, readings) = (node.options(), node.peers().readings());

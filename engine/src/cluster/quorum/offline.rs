@@ -12,7 +12,7 @@ use crate::{
     io::{Disk, file::ReadOnlyDisk},
     limits::METADATA_FILE_BYTES_MAX,
     meta::{
-        Image, LocalMetadata, MetaRecord, State, StoppedQuorum,
+        Image, LocalMetadata, Record, State, StoppedQuorum,
         replicated::{decode_records, encode_records},
     },
     peer::control::{Change, Entry, EntryId, Members, Payload, Stored},
@@ -142,7 +142,7 @@ impl StoppedQuorum for OnlyMember {
         &self.found.state
     }
 
-    fn commit(&mut self, local: &LocalMetadata, records: &[MetaRecord]) -> Result<()> {
+    fn commit(&mut self, local: &LocalMetadata, records: &[Record]) -> Result<()> {
         let after = self.found.state.with_committed(records)?;
         let id = EntryId { index: self.found.last.index + 1, ..self.found.last };
         let base_version = self.found.state.image().version();

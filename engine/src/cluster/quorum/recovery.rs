@@ -18,7 +18,7 @@ use crate::{
     io::health::DiskHealth,
     limits::{QUORUM_RECOVERY_EPOCHS, QUORUM_RECOVERY_NUMBERS},
     meta::{
-        Image, LocalMetadata, MetaRecord, NO_LEADER, PartitionState, Registration, State,
+        Image, LocalMetadata, NO_LEADER, PartitionState, Record, Registration, State,
         replicated::encode_records,
     },
     peer::control::{EntryId, MemberId, Members, Snapshot, Stored, Vote},
@@ -140,13 +140,13 @@ fn recovered_file(old_file: &[u8], found: &Found, address: String) -> Result<Vec
 }
 
 /// The records that fence every broker, and skip the numbers that lost entries may have used.
-fn restart_records(image: &Image) -> Vec<MetaRecord> {
+fn restart_records(image: &Image) -> Vec<Record> {
     let next_id = image.next_producer_id().saturating_add_unsigned(QUORUM_RECOVERY_NUMBERS);
-    let mut records = vec![MetaRecord::ProducerIdsReserved(next_id)];
+    let mut records = vec![Record::ProducerIdsReserved(next_id)];
     // A broker without a run number keeps the partitions that this metadata lacks, as strays.
     let fenced = |it: &Registration| Registration { is_fenced: true, run: 0, ..it.clone() };
-    records.extend(image.brokers().map(fenced).map(MetaRecord::BrokerChanged));
-    records.extend(image.topics().map(|topic| MetaRecord::PartitionsChanged {
+    records.extend(image.brokers().map(fenced).map(Record::BrokerChanged));
+    records.extend(image.topics().map(|topic| Record::PartitionsChanged {
         id: topic.id,
         changes: (0..).zip(topic.partitions.iter().cloned().map(without_leader)).collect(),
     }));

@@ -33,9 +33,9 @@ use super::{
 use crate::{
     cluster::{metadata::Metadata, runtime::Runtime},
     error::{Error, Kind, Result},
-    meta::{MetaRecord, replicated::decode_records},
+    meta::{Record, replicated::decode_records},
     peer::control::{Entry, EntryId, EntryMark, MemberId, Payload, Role, Snapshot, Stored, Vote},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::NodeId,
 };
 
@@ -79,10 +79,10 @@ impl Contents {
 
     /// Whether the snapshot or any entry, committed or not, creates a topic.
     pub(super) fn has_topics(&self) -> bool {
-        self.meta_records().any(|record| matches!(record, MetaRecord::TopicCreated { .. }))
+        self.meta_records().any(|record| matches!(record, Record::TopicCreated { .. }))
     }
 
-    fn meta_records(&self) -> impl Iterator<Item = MetaRecord> {
+    fn meta_records(&self) -> impl Iterator<Item = Record> {
         let changes = self.entries.values().filter_map(|entry| match &entry.payload {
             Payload::Change(change) => Some(&change.records),
             _ => None,
@@ -257,8 +257,8 @@ impl Store {
         let mut runs = BTreeMap::new();
         for record in self.0.contents.borrow().meta_records() {
             match record {
-                MetaRecord::BrokerChanged(it) => runs.insert((it.node.0, Role::Broker), it.run),
-                MetaRecord::ControllerChanged(it) => {
+                Record::BrokerChanged(it) => runs.insert((it.node.0, Role::Broker), it.run),
+                Record::ControllerChanged(it) => {
                     runs.insert((it.node.0, Role::OnlyController { disk: it.disk }), it.number)
                 }
                 _ => None,
@@ -448,7 +448,7 @@ impl RaftLogStorage<Types> for Store {
         let origin = self.origin().filter(|_| !self.has_log()).map(Stored::Origin);
         let entries = entries.into_iter().map(from_entry).map(Stored::Entry);
         let write = self.stage(origin.into_iter().chain(entries).collect());
-        if is_planted(AnyBug::KeepQuorumWhenSick) {
+        if is_planted(Bug::KeepQuorumWhenSick) {
             flushed.io_completed(self.0.writer.write(write).await);
         } else {
             self.0.writer.submit(write, move |result| flushed.io_completed(result));

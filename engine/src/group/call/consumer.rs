@@ -5,9 +5,6 @@ use crate::{
     group::{assignor::Assignment, record::consumer::Profile, state::State},
 };
 
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::{Beat, Beaten};
-
 /// The epochs by which a member says that it comes or goes.
 pub mod epoch {
     /// It joins, or joins again with nothing in its hands.

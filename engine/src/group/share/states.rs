@@ -20,7 +20,7 @@ use super::{
 use crate::{
     group::{call::Refusal, context::Context, record::Record, topics::View},
     limits::SHARE_SNAPSHOT_RUNS_RESERVED,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition},
 };
 
@@ -156,7 +156,7 @@ impl States {
     ) -> Result<(), StateError> {
         let Save { partition, token, number, snapshot, .. } = save;
         let old = self.by_partition.get(&partition).ok_or(StateError::Fenced)?;
-        if old.token != Some(token) && !is_planted(AnyBug::IgnoreShareToken) {
+        if old.token != Some(token) && !is_planted(Bug::IgnoreShareToken) {
             return Err(StateError::Fenced);
         }
         let Some(snapshot) = snapshot.filter(|_| number > old.number) else { return Ok(()) };

@@ -25,8 +25,5 @@ pub use self::{
     stream::Stream,
 };
 
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::Switchboard;
-
 #[cfg(test)]
 mod tests;

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     batch::{Filtered, Header, Marker, Record, Remains, filter, for_each_record, is_intact},
     limits::DECOMPRESSED_BATCH_CAP_BYTES,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::Offset,
 };
 
@@ -212,7 +212,7 @@ impl Rules {
         let Some(key) = record.key else { return false };
         let newest = self.map.get(key).is_none_or(|last| offset >= last);
         let due = header.delete_horizon_ms().is_some_and(|horizon_ms| self.now_ms >= horizon_ms);
-        let due = due || is_planted(AnyBug::DropTombstonesAtOnce);
+        let due = due || is_planted(Bug::DropTombstonesAtOnce);
         if header.is_control() { !due } else { newest && (record.value.is_some() || !due) }
     }
 }

@@ -29,7 +29,7 @@ use crate::{
         state::{FileOf, Shared, State, segment::Segment},
         write::journal,
     },
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::Offset,
 };
 
@@ -57,7 +57,7 @@ pub(super) async fn commit<E: Env>(
         return Err(halt);
     }
     let path = shared.dir.join(file_name(base, SWAP_SUFFIX));
-    if is_planted(AnyBug::SwapWithoutRecord) {
+    if is_planted(Bug::SwapWithoutRecord) {
         swap_record::promote(shared.disk(), &shared.dir, &record).await.map_err(Halt::of_write)?;
     } else if let Err(error) = shared.disk().write_file(&path, &record.encode()).await {
         return Err(retract(shared, base, error).await);

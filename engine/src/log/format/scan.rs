@@ -19,7 +19,7 @@ use crate::{
     },
     limits::{OFFSETS, READ_CHUNK_BYTES, SEGMENT_OFFSETS_MAX},
     log::producers::Producers,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::Offset,
 };
 
@@ -119,7 +119,7 @@ impl<F: DiskFile> Scanner<F> {
 
     /// The same where the file may be a recycled one.
     pub(crate) fn within(mut self, guard: Option<RecycleGuard>) -> Self {
-        self.guard = guard.filter(|_| !is_planted(AnyBug::BelieveRecycledBytes));
+        self.guard = guard.filter(|_| !is_planted(Bug::BelieveRecycledBytes));
         self
     }
 

@@ -41,7 +41,7 @@ use crate::{
         stale_contents::is_zero,
     },
     log::state::volume::Interruption,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::Offset,
 };
 
@@ -102,7 +102,7 @@ async fn replay_all<D: Disk>(disk: &D, directory: &Path, after: Interruption) ->
     found.extend(expected.iter().map(|(name, it)| (directory.join(name), missing(it))));
     for (path, damage) in found {
         let marker = damage.report(&path);
-        if is_member && !is_planted(AnyBug::TrustDamagedJournal) {
+        if is_member && !is_planted(Bug::TrustDamagedJournal) {
             marker.store(disk, directory).await.map_err(|error| failed(&path, &error))?;
         }
     }

@@ -59,7 +59,7 @@ use crate::{
             volume::{Interruption, Volume},
         },
     },
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::{LeaderEpoch, Offset},
 };
 use inventory::{FoundSegment, Inventory};
@@ -537,7 +537,7 @@ impl<E: Env> Recovery<'_, E> {
         }
         let Some(file) = &active.file else { return Ok(()) };
         let has_rest = active.preallocated > active.size && self.clean_end.is_none();
-        if has_rest && !is_planted(AnyBug::KeepStaleBytes) {
+        if has_rest && !is_planted(Bug::KeepStaleBytes) {
             let (range, end) = (active.size..active.preallocated, active.end);
             let torn_bytes = stale.torn_bytes(&**file, range.clone(), end).await?;
             self.report.cut_bytes += torn_bytes;
@@ -577,7 +577,7 @@ impl<E: Env> Recovery<'_, E> {
 /// The largest offset known to have been durable. Kafka keeps no such record, so of a log of its
 /// own all but the last segment counts as durable.
 pub(crate) fn known_durable_end(inventory: &Inventory) -> Offset {
-    if is_planted(AnyBug::IgnoreDurableEnd) {
+    if is_planted(Bug::IgnoreDurableEnd) {
         return Offset(0);
     }
     let sealed = inventory.segments.iter().filter_map(|found| found.seal);

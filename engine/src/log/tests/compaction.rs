@@ -123,7 +123,7 @@ fn end_segment(world: &World, log: &Log<FakeEnv>) {
 
 fn try_compact(world: &World, log: &Log<FakeEnv>) -> crate::error::Result<bool> {
     let log = log.clone();
-    world.sim.block_on(async move { log.compact(&LIMITS).await })
+    world.sim.block_on(async move { log.compact(&|| LIMITS).await })
 }
 
 fn compact(world: &World, log: &Log<FakeEnv>) -> bool {
@@ -330,7 +330,8 @@ fn little_memory_takes_more_passes() {
     let (mut passes, mut further) = (0, true);
     while further {
         let cleaning = log.clone();
-        further = world.sim.block_on(async move { cleaning.compact(&limits).await }).expect("ok");
+        further =
+            world.sim.block_on(async move { cleaning.compact(&|| limits).await }).expect("ok");
         passes += 1;
         assert_eq!(table(&records_in(&world.read_all(&log))), all, "pass {passes}");
     }
@@ -469,7 +470,7 @@ fn a_deletion_is_no_failure_of_a_cleaning() {
         let ended = Rc::new(Cell::new(false));
         let done = ended.clone();
         world.sim.env().spawn(async move {
-            cleaning.compact(&LIMITS).await.expect("nothing failed");
+            cleaning.compact(&|| LIMITS).await.expect("nothing failed");
             done.set(true);
         });
         world.sim.run(steps * 2);
@@ -497,7 +498,7 @@ fn a_crash_at_every_step_leaves_a_log_that_reads_the_same() {
             let (cleaning, done) = (log.clone(), Rc::new(Cell::new(false)));
             let ended = done.clone();
             world.sim.env().spawn(async move {
-                cleaning.compact(&LIMITS).await.expect("compacted");
+                cleaning.compact(&|| LIMITS).await.expect("compacted");
                 ended.set(true);
             });
             world.sim.run(usize::try_from(step).expect("small") * 3);
@@ -621,7 +622,7 @@ fn retention_and_deletion_come_in_between() {
             let log = updated(&world, &settings);
             let cleaning = log.clone();
             world.sim.env().spawn(async move {
-                let _may_be_deleted = cleaning.compact(&LIMITS).await;
+                let _may_be_deleted = cleaning.compact(&|| LIMITS).await;
             });
             world.sim.run(usize::try_from(seed * 5).expect("small"));
             if delete {
@@ -656,7 +657,7 @@ fn a_stop_ends_a_cleaning_soon() {
         let cleaning = log.clone();
         let slow = CleanerLimits { bytes_per_second: 10.0, ..LIMITS };
         world.sim.env().spawn(async move {
-            cleaning.compact(&slow).await.expect("no fault");
+            cleaning.compact(&|| slow).await.expect("no fault");
         });
         world.sim.run(steps * 5);
         let (since, closing) = (world.sim.env().wall_ms(), log.clone());
@@ -786,7 +787,7 @@ pub(super) fn crashed_amid_swap(
     let log = updated(&world, &compacted());
     let cleaning = log.clone();
     world.sim.env().spawn(async move {
-        let _ends_with_the_world = cleaning.compact(&LIMITS).await;
+        let _ends_with_the_world = cleaning.compact(&|| LIMITS).await;
     });
     let found = |world: &World, suffix: &str| {
         world.sim.disk().names(dir()).into_iter().find(|name| name.ends_with(suffix))
@@ -860,7 +861,7 @@ fn a_swap_from_an_older_copy_undoes_no_later_compaction() {
     let world = World::fresh();
     let log = updated(&world, &compacted());
     let cleaning = log.clone();
-    world.sim.env().spawn(async move { _ = cleaning.compact(&LIMITS).await });
+    world.sim.env().spawn(async move { _ = cleaning.compact(&|| LIMITS).await });
     while !world.sim.disk().names(dir()).iter().any(|name| name.ends_with(".swap")) {
         assert!(world.sim.run(1), "a cleaning swaps");
     }

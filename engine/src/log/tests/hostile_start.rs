@@ -162,7 +162,7 @@ fn read_and_search(random: &mut Random, world: &World, log: &Log<FakeEnv>) -> (V
 fn go_on(world: World, log: Log<FakeEnv>, settings: &Settings, before: &(Vec<u8>, bool)) {
     let newest = world.append(&log, &[b"goes on"]).base_offset;
     let cleaning = log.clone();
-    let _cleaned_or_corrupt = world.sim.block_on(async move { cleaning.compact(&LIMITS).await });
+    let _cleaned_or_corrupt = world.sim.block_on(async move { cleaning.compact(&|| LIMITS).await });
     world.close(&log);
     drop(log);
     let world = world.power_cut();

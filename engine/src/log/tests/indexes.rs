@@ -165,7 +165,7 @@ impl Between {
     async fn happen(self, log: Log<FakeEnv>, now_ms: i64) {
         match self {
             Self::Retention => drop(log.apply_retention(now_ms).await.expect("applied")),
-            Self::Compaction => drop(log.compact(&LIMITS).await.expect("compacted")),
+            Self::Compaction => drop(log.compact(&|| LIMITS).await.expect("compacted")),
             Self::Deletion => log.delete().await.expect("deleted"),
             Self::Stop => log.close().await.expect("closed"),
         }

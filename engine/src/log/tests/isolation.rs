@@ -128,7 +128,7 @@ fn maintain(
         3 => {
             *committed = offsets.last_stable_offset();
             world.sim.advance(Duration::from_secs(20));
-            world.sim.block_on(async move { handle.compact(&LIMITS).await }).expect("compacted");
+            world.sim.block_on(async move { handle.compact(&|| LIMITS).await }).expect("compacted");
             retention::apply(world, log);
             return false;
         }

@@ -26,7 +26,7 @@ use crate::{
         state::tasks::journaled::JournalKind,
         write::flush,
     },
-    planted::{AnyBug, seeds::assert_caught},
+    planted::{Bug, seeds::assert_caught},
     types::Offset,
 };
 
@@ -213,7 +213,7 @@ fn delete(seed: u64) {
 fn no_entry_is_replayed_after_a_truncation_or_a_deletion() {
     for replace in [truncate, delete] {
         (0..20).for_each(replace);
-        assert_caught(AnyBug::KeepJournalEntries, 1, replace);
+        assert_caught(Bug::KeepJournalEntries, 1, replace);
     }
 }
 

@@ -187,7 +187,10 @@ fn what_one_cleaning_has_replaced_goes_in_steps_before_the_next_takes_its_name()
     let log = updated(&world, &compacted());
     let replaced = file("00000000000000000000.log.deleted");
     world.sim.disk().edit(&replaced, |content| content.resize(4 * STEP_BYTES, 1));
-    world.sim.env().spawn(async move { assert!(log.compact(&LIMITS).await.expect("compacted")) });
+    world
+        .sim
+        .env()
+        .spawn(async move { assert!(log.compact(&|| LIMITS).await.expect("compacted")) });
     assert_eq!(next_step(&world).1, STEP_BYTES);
 }
 

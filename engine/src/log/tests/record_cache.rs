@@ -218,7 +218,9 @@ fn compacted_records_are_not_served_from_the_cache() {
     let before = records_in(&world.read_all(&log));
     assert_eq!(statistics(&world).miss_bytes, 0);
     let cleaned = log.clone();
-    assert!(world.sim.block_on(async move { cleaned.compact(&LIMITS).await }).expect("compacted"));
+    assert!(
+        world.sim.block_on(async move { cleaned.compact(&|| LIMITS).await }).expect("compacted")
+    );
     let after = records_in(&world.read_all(&log));
     assert!(after.len() < before.len());
     world.close(&log);

@@ -21,7 +21,7 @@ use crate::{
         is_journal_name, replay_journals, replay_journals_after_kill,
         transfer::Transfer,
     },
-    planted::{AnyBug, seeds::assert_caught},
+    planted::{Bug, seeds::assert_caught},
     types::{LeaderEpoch, Offset, ProducerId},
 };
 
@@ -121,7 +121,7 @@ fn damaged_journals_are_remembered(seed: u64) {
 #[test]
 fn a_damaged_journal_is_remembered_across_another_crash() {
     damaged_journals_are_remembered(SEED);
-    assert_caught(AnyBug::TrustDamagedJournal, 1, damaged_journals_are_remembered);
+    assert_caught(Bug::TrustDamagedJournal, 1, damaged_journals_are_remembered);
 }
 
 #[test]

@@ -144,8 +144,8 @@ fn a_deferred_roll_keeps_the_size_limit() {
 fn jitter_spreads_the_rolls_over_its_range() {
     for (jitter_ms, expected) in [(0, 1..=1), (20_000, 15..=21)] {
         let world = start(Sim::new(SEED));
-        let logs = open_many(&world, 50, &settings(30_000));
-        logs.iter().for_each(|log| log.set_roll_jitter(jitter_ms));
+        let settings = Settings { segment_jitter_ms: jitter_ms, ..settings(30_000) };
+        let logs = open_many(&world, 50, &settings);
         let mut counts = BTreeSet::new();
         for second in 0..33 {
             syncs_waited(&world, &logs);

@@ -19,7 +19,7 @@ use crate::{
         state::tasks::journaled::JournalKind,
     },
     planted::{
-        AnyBug,
+        Bug,
         seeds::{assert_caught, run_seeds},
     },
 };
@@ -155,12 +155,12 @@ fn a_cut_with_many_writes_in_flight_loses_nothing_and_is_no_corruption() {
 
 #[test]
 fn acknowledging_out_of_order_is_caught() {
-    assert_caught(AnyBug::AcknowledgeOutOfOrder, 300, cut_under_load);
+    assert_caught(Bug::AcknowledgeOutOfOrder, 300, cut_under_load);
 }
 
 #[test]
 fn reusing_a_file_before_every_shard_has_released_it_is_caught() {
-    assert_caught(AnyBug::ReuseUnreleasedFile, 300, cut_under_load);
+    assert_caught(Bug::ReuseUnreleasedFile, 300, cut_under_load);
 }
 
 /// If the files `switch`, the lost records are in the older one, and their shards go on.

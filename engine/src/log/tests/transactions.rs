@@ -55,7 +55,7 @@ fn passes(batches: &[(i64, &str)], segment_bytes: u64) -> [Vec<i64>; 3] {
             retention::apply(&world, &log);
         }
         let cleaned = log.clone();
-        world.sim.block_on(async move { cleaned.compact(&LIMITS).await }).expect("cleaned");
+        world.sim.block_on(async move { cleaned.compact(&|| LIMITS).await }).expect("cleaned");
         let offsets = records_in(&world.read_all(&log)).into_iter().map(|record| record.offset);
         offsets.filter(|offset| *offset < theirs).collect()
     })

@@ -151,12 +151,7 @@ impl<E: Env> Transfer<E> {
     ///
     /// # Errors
     /// The disks', and `Retry` once the copy is not wanted any more.
-    pub async fn follow(&self, bytes_per_second: f64) -> Result<()> {
-        self.follow_at(&|| bytes_per_second).await
-    }
-
-    /// As [`Transfer::follow`], at a rate that may change meanwhile.
-    pub(crate) async fn follow_at(&self, bytes_per_second: &dyn Fn() -> f64) -> Result<()> {
+    pub async fn follow(&self, bytes_per_second: &dyn Fn() -> f64) -> Result<()> {
         let env = &self.log.env;
         let update =
             || self.throttler.borrow_mut().set_rate(bytes_per_second(), env.monotonic_ns());

@@ -40,7 +40,7 @@ use crate::{
             },
         },
     },
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::Offset,
 };
 
@@ -258,7 +258,7 @@ fn begin<E: Env>(log: &Shared<E>) {
     let mut state = log.state.borrow_mut();
     assert!(state.writer.end() >= state.offsets.durable_end(), "durable bytes were written");
     state.tasks.preallocator.count_flush();
-    let target = if is_planted(AnyBug::CoverUnreaped) {
+    let target = if is_planted(Bug::CoverUnreaped) {
         state.writer.submitted_end()
     } else {
         state.writer.end()

@@ -75,8 +75,7 @@ fn span_ms<E: Env>(state: &State<E>) -> i64 {
 /// `segment.ms` less the jitter of the active segment, which Kafka also draws for each segment.
 fn limit_ms<E: Env>(shared: &Shared<E>, state: &State<E>) -> i64 {
     let segment_ms = state.settings.segment_ms;
-    let Ok(range_ms @ 1..) = u64::try_from(state.tasks.next_file.jitter_ms().min(segment_ms))
-    else {
+    let Ok(range_ms @ 1..) = u64::try_from(state.settings.segment_jitter_ms.min(segment_ms)) else {
         return segment_ms;
     };
     let mut hasher = SipHasher13::new();

@@ -23,7 +23,7 @@ use crate::{
     },
     limits::DIRECT_ALIGNMENT_BYTES,
     log::state::{FileOf, Shared, State},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::Offset,
 };
 
@@ -206,18 +206,18 @@ fn complete<E: Env>(shared: &Rc<Shared<E>>, write: &Write<FileOf<E>>, is_covered
         let mut state = shared.state.borrow_mut();
         assert!(write.end <= state.tail.end(), "only what was appended is written");
         let is_reserved = state.tasks.preallocator.may_be_reserved(state.writer.position());
-        if !is_covered || (is_reserved && !is_planted(AnyBug::TakeReservedForZeroed)) {
+        if !is_covered || (is_reserved && !is_planted(Bug::TakeReservedForZeroed)) {
             state.tasks.flusher.require_file_sync();
         }
         count_commit(&mut state, write);
         state.writer.complete(write.end, write.end_offset);
         let relaxed = !state.settings.flushes_every_message();
-        if relaxed || is_planted(AnyBug::AcknowledgeAtWrite) {
+        if relaxed || is_planted(Bug::AcknowledgeAtWrite) {
             state.offsets.acknowledge(write.end_offset);
             shared.flow.note_commit();
         }
         // Without a flush to come, this tells the appends that wait for memory.
-        (relaxed || !state.tasks.flusher.is_required() || is_planted(AnyBug::AcknowledgeAtWrite))
+        (relaxed || !state.tasks.flusher.is_required() || is_planted(Bug::AcknowledgeAtWrite))
             .then_some(state.offsets)
     };
     flush::schedule(shared);

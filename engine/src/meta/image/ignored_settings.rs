@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::{
     config::{BrokerConfig, Scope, ignored_change},
     limits::BROKER_CHANGES_MAX,
-    meta::records::record::MetaRecord,
+    meta::records::record::Record,
 };
 
 /// The ignored settings that this process has reported.
@@ -17,12 +17,13 @@ pub(crate) struct IgnoredSettings {
 
 impl IgnoredSettings {
     /// Logs a warning for each ignored setting in `record` that has not been reported yet.
-    pub(crate) fn warn(&mut self, record: &MetaRecord, config: &BrokerConfig) {
+    pub(crate) fn warn(&mut self, record: &Record, config: &BrokerConfig) {
         let (scope, overrides) = match record {
-            MetaRecord::TopicCreated { overrides, .. }
-            | MetaRecord::ConfigChanged { overrides, .. } => (Scope::Topic, overrides),
-            MetaRecord::BrokerConfigChanged { overrides, .. } => (Scope::Broker, overrides),
-            MetaRecord::GroupConfigChanged { overrides, .. } => (Scope::Group, overrides),
+            Record::TopicCreated { overrides, .. } | Record::ConfigChanged { overrides, .. } => {
+                (Scope::Topic, overrides)
+            }
+            Record::BrokerConfigChanged { overrides, .. } => (Scope::Broker, overrides),
+            Record::GroupConfigChanged { overrides, .. } => (Scope::Group, overrides),
             _ => return,
         };
         let warning =
@@ -45,9 +46,9 @@ mod tests {
     fn each_is_told_of_once_and_none_that_is_acted_on() {
         let set = |name: &str| [(name.to_owned(), "1".to_owned())].into();
         let records = [
-            MetaRecord::ConfigChanged { id: TopicId::NONE, overrides: set("retention.ms") },
-            MetaRecord::ConfigChanged { id: TopicId::NONE, overrides: set("preallocate") },
-            MetaRecord::BrokerConfigChanged { node: None, overrides: set("num.io.threads") },
+            Record::ConfigChanged { id: TopicId::NONE, overrides: set("retention.ms") },
+            Record::ConfigChanged { id: TopicId::NONE, overrides: set("preallocate") },
+            Record::BrokerConfigChanged { node: None, overrides: set("num.io.threads") },
         ];
         let mut ignored_settings = IgnoredSettings::default();
         let config = BrokerConfig::default();

@@ -19,7 +19,7 @@ use crate::{
     meta::records::{
         levels::{CLUSTER_FORMAT_LEVEL, PROTOCOL_LEVEL_MAX},
         partition::PartitionState,
-        record::MetaRecord,
+        record::Record,
         registration::{ControllerRun, Registration},
         scram::CredentialChange,
     },
@@ -121,14 +121,14 @@ impl State {
 
     /// Applies the record at the end of the log. `Corrupt` if it contradicts what came before,
     /// `Invalid` if it cannot hold under the broker's settings or needs a newer program.
-    pub(crate) fn apply_record(&mut self, record: &MetaRecord) -> Result<()> {
+    pub(crate) fn apply(&mut self, record: &Record) -> Result<()> {
         self.apply_content(record)?;
         self.image.set_version(self.image.version() + 1);
         Ok(())
     }
 
     /// Applies the records of a snapshot that holds the log's first `version` records.
-    pub(in crate::meta) fn load(&mut self, records: &[MetaRecord], version: u64) -> Result<()> {
+    pub(in crate::meta) fn load(&mut self, records: &[Record], version: u64) -> Result<()> {
         assert_eq!(self.image.version(), 0, "a snapshot comes before everything else");
         let settles_later = std::mem::replace(&mut self.settles_later, true);
         records.iter().try_for_each(|record| self.apply_content(record))?;
@@ -153,65 +153,61 @@ impl State {
     }
 
     /// Records that make this image out of nothing.
-    pub(in crate::meta) fn snapshot(&self) -> Vec<MetaRecord> {
+    pub(in crate::meta) fn snapshot(&self) -> Vec<Record> {
         self.image.records()
     }
 
-    fn apply_content(&mut self, record: &MetaRecord) -> Result<()> {
+    fn apply_content(&mut self, record: &Record) -> Result<()> {
         match record {
-            MetaRecord::FormatLevel(level) => self.format(*level),
-            MetaRecord::Identity { cluster_id, node_id } => {
+            Record::FormatLevel(level) => self.format(*level),
+            Record::Identity { cluster_id, node_id } => {
                 self.image.set_identity(cluster_id, *node_id);
                 Ok(())
             }
-            MetaRecord::TopicCreated { name, id, partitions, overrides } => {
-                self.create_topic(Topic {
-                    name: Arc::from(name.as_str()),
-                    id: *id,
-                    partitions: partitions.clone(),
-                    config: self.config(name, overrides)?,
-                    overrides: overrides.clone(),
-                })
-            }
-            MetaRecord::TopicRemoved(id) => self.remove_topic(*id),
-            MetaRecord::PartitionsAdded { id, partitions } => {
+            Record::TopicCreated { name, id, partitions, overrides } => self.create_topic(Topic {
+                name: Arc::from(name.as_str()),
+                id: *id,
+                partitions: partitions.clone(),
+                config: self.config(name, overrides)?,
+                overrides: overrides.clone(),
+            }),
+            Record::TopicRemoved(id) => self.remove_topic(*id),
+            Record::PartitionsAdded { id, partitions } => {
                 let mut topic = self.topic(*id)?;
                 topic.partitions.extend_from_slice(partitions);
                 self.put(topic)
             }
-            MetaRecord::ConfigChanged { id, overrides } => self.change_topic(*id, overrides),
-            MetaRecord::ProducerIdsReserved(next) => self.reserve_producer_ids(*next),
-            MetaRecord::DirectoryAdded(directory) => {
+            Record::ConfigChanged { id, overrides } => self.change_topic(*id, overrides),
+            Record::ProducerIdsReserved(next) => self.reserve_producer_ids(*next),
+            Record::DirectoryAdded(directory) => {
                 self.image.put_directory(directory.clone());
                 Ok(())
             }
-            MetaRecord::DirectoryRemoved(id) => self.remove_directory(id),
-            MetaRecord::AclCreated(acl) => self.change_acl(acl, Acls::insert),
-            MetaRecord::AclDeleted(acl) => self.change_acl(acl, Acls::remove),
-            MetaRecord::CredentialChanged(change) => self.set_credential(change),
-            MetaRecord::BrokerChanged(broker) => self.set_broker(broker.node, Some(broker)),
-            MetaRecord::ProtocolLevel(level) => self.raise_protocol_level(*level),
-            MetaRecord::BrokerRemoved(node) => self.set_broker(*node, None),
-            MetaRecord::QuotasChanged { entity, values } => self.set_quotas(entity, *values),
-            MetaRecord::FeatureLevelChanged { feature, level } => {
+            Record::DirectoryRemoved(id) => self.remove_directory(id),
+            Record::AclCreated(acl) => self.change_acl(acl, Acls::insert),
+            Record::AclDeleted(acl) => self.change_acl(acl, Acls::remove),
+            Record::CredentialChanged(change) => self.set_credential(change),
+            Record::BrokerChanged(broker) => self.set_broker(broker.node, Some(broker)),
+            Record::ProtocolLevel(level) => self.raise_protocol_level(*level),
+            Record::BrokerRemoved(node) => self.set_broker(*node, None),
+            Record::QuotasChanged { entity, values } => self.set_quotas(entity, *values),
+            Record::FeatureLevelChanged { feature, level } => {
                 self.image.set_feature_level(*feature, *level);
                 Ok(())
             }
-            MetaRecord::PartitionChanged { id, partition, state } => {
+            Record::PartitionChanged { id, partition, state } => {
                 self.change_partitions(*id, &[(*partition, state.clone())])
             }
-            MetaRecord::PartitionsChanged { id, changes } => self.change_partitions(*id, changes),
-            MetaRecord::BrokerConfigChanged { node, overrides } => {
-                self.change_broker(*node, overrides)
-            }
-            MetaRecord::GroupConfigChanged { group, overrides } => {
+            Record::PartitionsChanged { id, changes } => self.change_partitions(*id, changes),
+            Record::BrokerConfigChanged { node, overrides } => self.change_broker(*node, overrides),
+            Record::GroupConfigChanged { group, overrides } => {
                 self.image.set_group(group, overrides.clone());
                 Ok(())
             }
-            MetaRecord::MirrorChanged { id, mirror } => self.change_mirror(*id, mirror),
-            MetaRecord::SubscriptionChanged { name, settings } => self.subscribe(name, settings),
-            MetaRecord::TierChanged(tier) => self.change_tier(tier),
-            MetaRecord::ControllerChanged(run) => self.set_controller_run(*run),
+            Record::MirrorChanged { id, mirror } => self.change_mirror(*id, mirror),
+            Record::SubscriptionChanged { name, settings } => self.subscribe(name, settings),
+            Record::TierChanged(tier) => self.change_tier(tier),
+            Record::ControllerChanged(run) => self.set_controller_run(*run),
         }
     }
 

@@ -8,7 +8,7 @@ use crate::{
     meta::records::{
         backup::BackupRecords,
         levels::{TIER_LEVEL, TIER_PAGE_LEVEL},
-        record::MetaRecord,
+        record::Record,
     },
     sorted::Sorted,
     types::{LeaderEpoch, Tier, TierId, TierState, TopicId, TopicPartition},
@@ -121,19 +121,19 @@ impl Image {
     pub(crate) fn encode_backup(&self) -> Vec<u8> {
         let mut records = self.records();
         records.retain_mut(|record| match record {
-            MetaRecord::BrokerConfigChanged { node, overrides } => {
+            Record::BrokerConfigChanged { node, overrides } => {
                 overrides.retain(|name, _| !NodeStates::is_setting(name));
                 node.is_none() && !overrides.is_empty()
             }
-            MetaRecord::TopicCreated { .. }
-            | MetaRecord::TierChanged(_)
-            | MetaRecord::ProducerIdsReserved(_)
-            | MetaRecord::SubscriptionChanged { .. }
-            | MetaRecord::GroupConfigChanged { .. }
-            | MetaRecord::QuotasChanged { .. }
-            | MetaRecord::FeatureLevelChanged { .. }
-            | MetaRecord::AclCreated(_)
-            | MetaRecord::CredentialChanged(_) => true,
+            Record::TopicCreated { .. }
+            | Record::TierChanged(_)
+            | Record::ProducerIdsReserved(_)
+            | Record::SubscriptionChanged { .. }
+            | Record::GroupConfigChanged { .. }
+            | Record::QuotasChanged { .. }
+            | Record::FeatureLevelChanged { .. }
+            | Record::AclCreated(_)
+            | Record::CredentialChanged(_) => true,
             _ => false,
         });
         let tiered = self.topics().filter(|topic| self.tier_of(topic.id).is_some());

@@ -9,7 +9,7 @@ use crate::{
     limits::{METRICS_SUBSCRIPTION_NAME_BYTES_MAX, METRICS_SUBSCRIPTIONS_MAX},
     meta::{
         image::state::State,
-        records::{levels::CLIENT_METRICS_LEVEL, record::MetaRecord},
+        records::{levels::CLIENT_METRICS_LEVEL, record::Record},
     },
 };
 
@@ -19,7 +19,7 @@ impl State {
         &self,
         name: &str,
         changes: &[Change],
-    ) -> Result<Vec<MetaRecord>, Refusal> {
+    ) -> Result<Vec<Record>, Refusal> {
         let (image, none) = (self.image(), Overrides::new());
         let has_level = image.protocol_level() >= CLIENT_METRICS_LEVEL;
         if self.check_level(CLIENT_METRICS_LEVEL).is_err() {
@@ -46,8 +46,8 @@ impl State {
         }
         // The metadata stays readable for older releases until its first subscription.
         let mut records =
-            Vec::from_iter((!has_level).then_some(MetaRecord::ProtocolLevel(CLIENT_METRICS_LEVEL)));
-        records.push(MetaRecord::SubscriptionChanged { name: name.to_owned(), settings: after });
+            Vec::from_iter((!has_level).then_some(Record::ProtocolLevel(CLIENT_METRICS_LEVEL)));
+        records.push(Record::SubscriptionChanged { name: name.to_owned(), settings: after });
         Ok(records)
     }
 }

@@ -16,8 +16,7 @@ use crate::{
 
 /// A change asked for. With `validate_only` all is checked and answered, and nothing changes.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
-pub enum MetaCommand {
+pub enum Command {
     /// Makes a topic.
     CreateTopic(NewTopic),
     /// Removes a topic for good.
@@ -153,7 +152,7 @@ impl ConfigResource {
 /// the least.
 const ALLOCATED_BYTES: usize = 32;
 
-impl MetaCommand {
+impl Command {
     /// Memory that it takes until it is carried out, in bytes, about.
     #[must_use]
     pub fn held_bytes(&self) -> usize {

@@ -18,11 +18,11 @@ use crate::{
         records::{
             levels::CONTROLLER_RUN_LEVEL,
             partition::{NO_LEADER, PartitionState, Replicas},
-            record::MetaRecord,
+            record::Record,
             registration::{ControllerRun, Registration},
         },
     },
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::{LeaderEpoch, NodeId, PartitionIndex, TopicPartition},
 };
 
@@ -293,12 +293,12 @@ impl<'a> Decisions<'a> {
         mut self,
         rebalance: bool,
         logs: &dyn Fn(TopicPartition, &PartitionState) -> KnownLogs,
-    ) -> (Vec<MetaRecord>, Verdicts) {
+    ) -> (Vec<Record>, Verdicts) {
         let (image, mut verdicts) = (self.image, Verdicts::new());
         let is_new = |broker: &&Registration| image.broker(broker.node) != Some(*broker);
         let mut records: Vec<_> =
-            self.brokers.values().filter(is_new).cloned().map(MetaRecord::BrokerChanged).collect();
-        records.extend(self.controller_runs.values().copied().map(MetaRecord::ControllerChanged));
+            self.brokers.values().filter(is_new).cloned().map(Record::BrokerChanged).collect();
+        records.extend(self.controller_runs.values().copied().map(Record::ControllerChanged));
         let alive: Vec<_> = self.brokers.keys().copied().filter(|it| self.can_lead(*it)).collect();
         let is_calm = records.is_empty() && self.changed.is_empty() && !rebalance;
         let topics: Vec<_> = match self.settled.filter(|_| is_calm) {
@@ -320,11 +320,11 @@ impl<'a> Decisions<'a> {
                 }
             }
             if !changes.is_empty() {
-                records.push(MetaRecord::PartitionsChanged { id: topic.id, changes });
+                records.push(Record::PartitionsChanged { id: topic.id, changes });
             }
         }
         let retired = image.brokers().filter(|broker| self.has_retired(broker));
-        records.extend(retired.map(|broker| MetaRecord::BrokerRemoved(broker.node)));
+        records.extend(retired.map(|broker| Record::BrokerRemoved(broker.node)));
         (records, verdicts)
     }
 
@@ -382,7 +382,7 @@ impl<'a> Decisions<'a> {
     ) -> Option<Verdict> {
         let (leader, replicas) = (state.leader, state.replicas.len());
         let configured = topic.config.min_insync_replicas;
-        let keeps = |node| is_planted(AnyBug::KeepEpochAfterRestart) && node == leader;
+        let keeps = |node| is_planted(Bug::KeepEpochAfterRestart) && node == leader;
         let mut isr: Replicas =
             state.isr.iter().copied().filter(|it| self.is_unfenced(*it) || keeps(*it)).collect();
         // Do not make the partition depend on replicas that may be dead too.

@@ -5,14 +5,14 @@
 
 use super::{
     assignment::usable_brokers,
-    command::{MetaCommand, NewTopic},
+    command::{Command, NewTopic},
 };
 use crate::{
     config::address_text,
     limits::RUN_NUMBER_STEP,
     meta::{
         image::Image,
-        records::{levels::CONTROLLER_RUN_LEVEL, record::MetaRecord, registration::Registration},
+        records::{levels::CONTROLLER_RUN_LEVEL, record::Record, registration::Registration},
     },
     types::{MirrorChange, NodeId},
 };
@@ -31,7 +31,7 @@ impl NewTopic {
     }
 }
 
-impl MetaCommand {
+impl Command {
     /// Whether it creates a topic whose replication factor the broker chooses.
     #[must_use]
     pub fn needs_default_replicas(&self) -> bool {
@@ -73,7 +73,7 @@ impl Image {
 
     /// Registers as many listed voters as the default replication factor lacks, as fenced brokers.
     /// Only a voter itself knows its roles, so this needs all known voters to be brokers.
-    pub(super) fn absent_voters(&self) -> Vec<MetaRecord> {
+    pub(super) fn absent_voters(&self) -> Vec<Record> {
         let cluster = &self.config().cluster;
         let voters = cluster.parse_voters().unwrap_or_default();
         let are_brokers = self.is_replicated()
@@ -90,7 +90,7 @@ impl Image {
         let (unfenced, fenced) = usable_brokers(self);
         let absent = absent.take(self.missing_replicas(unfenced.len() + fenced.len()));
         let register = |node: NodeId, peer_address: String| {
-            MetaRecord::BrokerChanged(Registration {
+            Record::BrokerChanged(Registration {
                 node,
                 incarnation: NEVER_STARTED,
                 run: 0,

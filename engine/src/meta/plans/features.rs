@@ -8,7 +8,7 @@ use crate::meta::{
     records::{
         features::Feature,
         levels::{PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX, SHARE_LEVEL},
-        record::MetaRecord,
+        record::Record,
     },
 };
 
@@ -18,10 +18,7 @@ const METADATA_CHANGED_AT: i16 = 23;
 impl State {
     /// Returns a record for each feature whose level changes. One invalid update refuses them all.
     /// As in Kafka, the last update of a feature counts.
-    pub(super) fn plan_features(
-        &self,
-        updates: &[FeatureUpdate],
-    ) -> Result<Vec<MetaRecord>, Refusal> {
+    pub(super) fn plan_features(&self, updates: &[FeatureUpdate]) -> Result<Vec<Record>, Refusal> {
         let mut last = BTreeMap::new();
         for update in updates {
             last.insert(update.feature.as_str(), update);
@@ -31,7 +28,7 @@ impl State {
             let is_fixed = Feature::FIXED.contains(&(&update.feature, update.level));
             if is_fixed && self.check_level(SHARE_LEVEL).is_ok() {
                 let is_new = !self.image().has_fixed_features();
-                records.extend(is_new.then_some(MetaRecord::ProtocolLevel(SHARE_LEVEL)));
+                records.extend(is_new.then_some(Record::ProtocolLevel(SHARE_LEVEL)));
                 continue;
             }
             if update.feature == PROTOCOL_FEATURE && self.image().is_replicated() {
@@ -43,14 +40,14 @@ impl State {
             }
             let feature = self.check_update(update).map_err(Refusal::InvalidUpdateVersion)?;
             if update.level != self.image().feature_level(feature) {
-                records.push(MetaRecord::FeatureLevelChanged { feature, level: update.level });
+                records.push(Record::FeatureLevelChanged { feature, level: update.level });
             }
         }
         Ok(records)
     }
 
     /// The record that finalizes an upgrade, unless the cluster has that level already.
-    fn plan_level(&self, update: &FeatureUpdate) -> Result<Option<MetaRecord>, String> {
+    fn plan_level(&self, update: &FeatureUpdate) -> Result<Option<Record>, String> {
         let (before, level) =
             (self.image().protocol_level(), u16::try_from(update.level).unwrap_or(0));
         if level < before || update.upgrade_type != UpgradeType::Upgrade {
@@ -60,7 +57,7 @@ impl State {
             return Err(format!("This release supports levels up to {PROTOCOL_LEVEL_MAX}."));
         }
         self.check_level(level)?;
-        Ok((level > before).then_some(MetaRecord::ProtocolLevel(level)))
+        Ok((level > before).then_some(Record::ProtocolLevel(level)))
     }
 
     /// Returns the feature of a valid update, or the reason why it is invalid.

@@ -12,7 +12,7 @@ use crate::{
     meta::{
         image::{Topic, state::State},
         records::{
-            levels::MIRROR_LEVEL, partition::PartitionState, record::MetaRecord,
+            levels::MIRROR_LEVEL, partition::PartitionState, record::Record,
             replicated::encode_records,
         },
     },
@@ -45,7 +45,7 @@ impl State {
         &self,
         changes: &[(String, MirrorChange)],
         new_id: &mut NewId<'_>,
-    ) -> Result<Vec<MetaRecord>, Refusal> {
+    ) -> Result<Vec<Record>, Refusal> {
         if !changes.is_empty() && self.check_level(MIRROR_LEVEL).is_err() {
             let message = "Topics can be mirrored once every node of the cluster runs a release \
                            that supports it.";
@@ -56,7 +56,7 @@ impl State {
             let mut records = after.plan_mirror(name, change, new_id)?;
             // The metadata stays readable for older releases until its first mirror record.
             if !records.is_empty() && after.image().protocol_level() < MIRROR_LEVEL {
-                records.insert(0, MetaRecord::ProtocolLevel(MIRROR_LEVEL));
+                records.insert(0, Record::ProtocolLevel(MIRROR_LEVEL));
             }
             bytes += encode_records(&records).len();
             if bytes > METADATA_GROUP_BYTES {
@@ -66,7 +66,7 @@ impl State {
                 )));
             }
             for record in &records {
-                after.apply_record(record).expect("a planned record agrees with its image");
+                after.apply(record).expect("a planned record agrees with its image");
             }
             all.extend(records);
         }
@@ -78,7 +78,7 @@ impl State {
         name: &str,
         change: &MirrorChange,
         new_id: &mut NewId<'_>,
-    ) -> Result<Vec<MetaRecord>, Refusal> {
+    ) -> Result<Vec<Record>, Refusal> {
         let id = new_id(self)?;
         let known = self.image().topic(name).and_then(|topic| self.image().mirror(topic.id));
         let with_source = |source| known.filter(|it| it.source.as_ref() == Some(source));
@@ -123,14 +123,14 @@ impl State {
         mirror: Mirror,
         id: TopicId,
         new_id: &mut NewId<'_>,
-    ) -> Result<Vec<MetaRecord>, Refusal> {
+    ) -> Result<Vec<Record>, Refusal> {
         let mut records = self.plan_create(topic, id, new_id)?.records;
-        let [MetaRecord::TopicCreated { partitions, id, .. }] = &mut records[..] else {
+        let [Record::TopicCreated { partitions, id, .. }] = &mut records[..] else {
             unreachable!("one record creates a topic")
         };
         partitions.iter_mut().for_each(|state| state.leader_epoch = mirror.first_epoch);
         let id = *id;
-        records.push(MetaRecord::MirrorChanged { id, mirror });
+        records.push(Record::MirrorChanged { id, mirror });
         records.extend(self.leave_low_producer_ids(id));
         Ok(records)
     }
@@ -141,7 +141,7 @@ impl State {
         source: &MirrorSource,
         source_epoch: LeaderEpoch,
         random: TopicId,
-    ) -> Result<Vec<MetaRecord>, Refusal> {
+    ) -> Result<Vec<Record>, Refusal> {
         self.expect_state(topic, Fenced)?;
         let epochs = topic.partitions.iter().map(|state| state.leader_epoch);
         let mirror = begin_copy(source, epochs.fold(source_epoch, Ord::max))?;
@@ -153,17 +153,17 @@ impl State {
             ..state.clone()
         });
         let mut records = vec![
-            MetaRecord::PartitionsChanged { id: topic.id, changes: (0..).zip(raised).collect() },
-            MetaRecord::MirrorChanged { id: topic.id, mirror },
+            Record::PartitionsChanged { id: topic.id, changes: (0..).zip(raised).collect() },
+            Record::MirrorChanged { id: topic.id, mirror },
         ];
         records.extend(self.leave_low_producer_ids(random));
         Ok(records)
     }
 
     /// The record that moves an older cluster to a range of producer IDs of its own (rule 5).
-    fn leave_low_producer_ids(&self, random: TopicId) -> Option<MetaRecord> {
+    fn leave_low_producer_ids(&self, random: TopicId) -> Option<Record> {
         (self.image().next_producer_id() < PRODUCER_ID_RANGE)
-            .then(|| MetaRecord::ProducerIdsReserved(self.start_of_own_producer_ids(random)))
+            .then(|| Record::ProducerIdsReserved(self.start_of_own_producer_ids(random)))
     }
 
     fn plan_step(
@@ -172,7 +172,7 @@ impl State {
         from: MirrorState,
         to: MirrorState,
         ends: Option<&[Offset]>,
-    ) -> Result<Vec<MetaRecord>, Refusal> {
+    ) -> Result<Vec<Record>, Refusal> {
         let topic = self.mirror_topic(name)?;
         let mut mirror = self.image().mirror(topic.id).cloned().unwrap_or(Mirror::ORDINARY);
         if from.awaits_cut_over() && mirror.source.is_none() {
@@ -192,7 +192,7 @@ impl State {
             mirror.ends = ends.to_vec();
         }
         mirror.state = to;
-        Ok(vec![MetaRecord::MirrorChanged { id: topic.id, mirror }])
+        Ok(vec![Record::MirrorChanged { id: topic.id, mirror }])
     }
 
     fn expect_state(&self, topic: &Topic, expected: MirrorState) -> Result<(), Refusal> {

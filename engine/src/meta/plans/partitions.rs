@@ -15,7 +15,7 @@ use crate::{
         image::{Topic, state::State},
         records::{
             partition::{NO_LEADER, PartitionState},
-            record::MetaRecord,
+            record::Record,
         },
     },
     types::{NodeId, TopicId, TopicPartition},
@@ -39,7 +39,7 @@ impl State {
             Ok(())
         };
         let results = wanted.iter().map(&mut plan_one).collect();
-        let records = changed.into_iter().map(|(id, changes)| MetaRecord::PartitionsChanged {
+        let records = changed.into_iter().map(|(id, changes)| Record::PartitionsChanged {
             id,
             changes: changes.into_iter().collect(),
         });
@@ -101,9 +101,7 @@ impl State {
             Some(_) if partitions.any(|state| state.replicas.contains(&node)) => {
                 refuse("still has replicas. Reassign them first.")
             }
-            Some(_) => {
-                Ok(Plan::new(MetaRecord::BrokerRemoved(node), false, PlanOutcome::Unregistered))
-            }
+            Some(_) => Ok(Plan::new(Record::BrokerRemoved(node), false, PlanOutcome::Unregistered)),
         }
     }
 }

@@ -2,16 +2,16 @@
 
 use super::{
     assignment::{self, check_replicas},
-    command::{MetaCommand, NewTopic, Outcome, PartitionRefusal, Refusal, TopicRef},
+    command::{Command, NewTopic, Outcome, PartitionRefusal, Refusal, TopicRef},
 };
 use crate::{
     config::{ConfigError, Overrides, TopicConfig},
     limits,
     meta::{
         image::{Image, Topic, state::State},
-        records::{name, partition::PartitionState, record::MetaRecord},
+        records::{name, partition::PartitionState, record::Record},
     },
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::{NodeId, ProducerId, TopicId},
 };
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(crate) type NewId<'a> = dyn FnMut(&State) -> Result<TopicId, Refusal> + 'a;
 #[derive(Debug)]
 pub(crate) struct Plan {
     /// The records, in order.
-    pub(crate) records: Vec<MetaRecord>,
+    pub(crate) records: Vec<Record>,
     /// Whether they are not to be kept.
     pub(crate) validate_only: bool,
     pub(super) answer: PlanOutcome,
@@ -45,11 +45,11 @@ pub(super) enum PlanOutcome {
 }
 
 impl Plan {
-    pub(super) fn new(record: MetaRecord, validate_only: bool, answer: PlanOutcome) -> Self {
+    pub(super) fn new(record: Record, validate_only: bool, answer: PlanOutcome) -> Self {
         Self { records: vec![record], validate_only, answer }
     }
 
-    fn of_settings(records: Vec<MetaRecord>, validate_only: bool) -> Self {
+    fn of_settings(records: Vec<Record>, validate_only: bool) -> Self {
         Self { records, validate_only, answer: PlanOutcome::SettingsAltered }
     }
 
@@ -81,22 +81,20 @@ impl State {
     /// records. A refused command changes nothing.
     pub(crate) fn execute_command(
         &mut self,
-        command: &MetaCommand,
+        command: &Command,
         new_id: &mut NewId<'_>,
-    ) -> Result<(Vec<MetaRecord>, Outcome), Refusal> {
+    ) -> Result<(Vec<Record>, Outcome), Refusal> {
         let mut after = self.clone();
         let mut records = match command.needs_default_replicas() {
             true => self.image().absent_voters(),
             false => Vec::new(),
         };
         for record in &records {
-            after.apply_record(record).expect("any broker can be registered");
+            after.apply(record).expect("any broker can be registered");
         }
-        let plan = after.plan_command(command, new_id)?;
+        let plan = after.plan(command, new_id)?;
         for record in &plan.records {
-            after
-                .apply_record(record)
-                .expect("a planned record agrees with the image it was planned on");
+            after.apply(record).expect("a planned record agrees with the image it was planned on");
         }
         let outcome = plan.outcome(self.image(), after.image());
         if plan.validate_only {
@@ -108,58 +106,55 @@ impl State {
     }
 
     /// As [`State::execute_command`], for a command that needs at most the one ID `new_id`.
-    pub(crate) fn execute_with_id(
+    #[cfg(test)]
+    pub(crate) fn execute(
         &mut self,
-        command: &MetaCommand,
+        command: &Command,
         new_id: TopicId,
-    ) -> Result<(Vec<MetaRecord>, Outcome), Refusal> {
+    ) -> Result<(Vec<Record>, Outcome), Refusal> {
         self.execute_command(command, &mut |_| Ok(new_id))
     }
 
     /// Plans `command` on this state.
-    pub(crate) fn plan_command(
-        &self,
-        command: &MetaCommand,
-        new_id: &mut NewId<'_>,
-    ) -> Result<Plan, Refusal> {
+    pub(crate) fn plan(&self, command: &Command, new_id: &mut NewId<'_>) -> Result<Plan, Refusal> {
         let id = match command {
             // These take an ID for each of their changes instead.
-            MetaCommand::ChangeMirrors(_) | MetaCommand::ChangeTiers(_) => TopicId::NONE,
+            Command::ChangeMirrors(_) | Command::ChangeTiers(_) => TopicId::NONE,
             _ => new_id(self)?,
         };
         match command {
-            MetaCommand::CreateTopic(topic) => self.plan_create(topic, id, new_id),
-            MetaCommand::DeleteTopic(topic) => self.plan_delete(topic),
-            MetaCommand::CreatePartitions { topic, count, assignments, validate_only } => {
+            Command::CreateTopic(topic) => self.plan_create(topic, id, new_id),
+            Command::DeleteTopic(topic) => self.plan_delete(topic),
+            Command::CreatePartitions { topic, count, assignments, validate_only } => {
                 self.plan_grow(topic, *count, assignments.as_deref(), *validate_only)
             }
-            MetaCommand::AlterConfig { resource, changes, validate_only } => {
+            Command::AlterConfig { resource, changes, validate_only } => {
                 self.plan_changes(resource, changes, *validate_only)
             }
-            MetaCommand::ReplaceConfig { resource, overrides, validate_only } => {
+            Command::ReplaceConfig { resource, overrides, validate_only } => {
                 self.plan_replacement(resource, overrides.clone(), *validate_only)
             }
-            MetaCommand::AlterQuotas { alterations, validate_only } => {
+            Command::AlterQuotas { alterations, validate_only } => {
                 let records = self.plan_quotas(alterations)?;
                 Ok(Plan { records, validate_only: *validate_only, answer: PlanOutcome::Quotas })
             }
-            MetaCommand::UpdateFeatures { updates, validate_only } => {
+            Command::UpdateFeatures { updates, validate_only } => {
                 let records = self.plan_features(updates)?;
                 Ok(Plan { records, validate_only: *validate_only, answer: PlanOutcome::Features })
             }
-            MetaCommand::ReserveProducerIds => self.plan_producer_ids(id),
-            MetaCommand::ChangePartitions(changes) => Ok(self.plan_partitions(changes)),
-            MetaCommand::UnregisterBroker(node) => self.plan_unregister(*node),
-            MetaCommand::CreateAcls(acls) => self.plan_create_acls(acls),
-            MetaCommand::DeleteAcls(filters) => self.plan_delete_acls(filters),
-            MetaCommand::AlterCredentials(changes) => self.plan_credentials(changes),
-            MetaCommand::ChangeMirrors(changes) => {
+            Command::ReserveProducerIds => self.plan_producer_ids(id),
+            Command::ChangePartitions(changes) => Ok(self.plan_partitions(changes)),
+            Command::UnregisterBroker(node) => self.plan_unregister(*node),
+            Command::CreateAcls(acls) => self.plan_create_acls(acls),
+            Command::DeleteAcls(filters) => self.plan_delete_acls(filters),
+            Command::AlterCredentials(changes) => self.plan_credentials(changes),
+            Command::ChangeMirrors(changes) => {
                 Ok(Plan::of_settings(self.plan_mirrors(changes, new_id)?, false))
             }
-            MetaCommand::AlterSubscription { name, changes, validate_only } => {
+            Command::AlterSubscription { name, changes, validate_only } => {
                 Ok(Plan::of_settings(self.plan_subscription(name, changes)?, *validate_only))
             }
-            MetaCommand::ChangeTiers(changes) => {
+            Command::ChangeTiers(changes) => {
                 Ok(Plan::of_settings(self.plan_tiers(&changes.0, new_id)?, false))
             }
         }
@@ -192,7 +187,7 @@ impl State {
         let id = self.choose_topic_id(id, &partitions, new_id)?;
         assert!(id != TopicId::NONE, "a topic has an id");
         assert!(self.image().topic_by_id(id).is_none(), "a topic's id is new");
-        let record = MetaRecord::TopicCreated { name: new.name.clone(), id, partitions, overrides };
+        let record = Record::TopicCreated { name: new.name.clone(), id, partitions, overrides };
         Ok(Plan::new(record, new.validate_only, PlanOutcome::Created(id)))
     }
 
@@ -310,7 +305,7 @@ impl State {
             )));
         }
         self.protect_schemas(topic, "delete")?;
-        Ok(Plan::new(MetaRecord::TopicRemoved(topic.id), false, PlanOutcome::Deleted(topic.id)))
+        Ok(Plan::new(Record::TopicRemoved(topic.id), false, PlanOutcome::Deleted(topic.id)))
     }
 
     fn plan_grow(
@@ -354,7 +349,7 @@ impl State {
             }
         };
         let partitions = self.adapt_to_mirror(topic, partitions)?;
-        let record = MetaRecord::PartitionsAdded { id: topic.id, partitions };
+        let record = Record::PartitionsAdded { id: topic.id, partitions };
         Ok(Plan::new(record, validate_only, PlanOutcome::Grown(topic.id)))
     }
 
@@ -372,7 +367,7 @@ impl State {
             // A change to what already is so is common in tools that declare a wanted state.
             return Ok(Plan { records: Vec::new(), validate_only, answer });
         }
-        Ok(Plan::new(MetaRecord::ConfigChanged { id: topic.id, overrides }, validate_only, answer))
+        Ok(Plan::new(Record::ConfigChanged { id: topic.id, overrides }, validate_only, answer))
     }
 
     fn check_overrides(&self, overrides: &Overrides) -> Result<(), Refusal> {
@@ -388,12 +383,12 @@ impl State {
         let next = first
             .checked_add(i64::from(limits::PRODUCER_ID_BLOCK))
             .ok_or_else(|| Refusal::Failed("All producer IDs have been allocated.".to_owned()))?;
-        Ok(Plan::new(MetaRecord::ProducerIdsReserved(next), false, PlanOutcome::ProducerIds(first)))
+        Ok(Plan::new(Record::ProducerIdsReserved(next), false, PlanOutcome::ProducerIds(first)))
     }
 
     /// The start of a random range of producer IDs, which no other cluster is likely to use.
     pub(super) fn start_of_own_producer_ids(&self, random: TopicId) -> i64 {
-        if is_planted(AnyBug::ShareProducerIds) {
+        if is_planted(Bug::ShareProducerIds) {
             return self.image().next_producer_id();
         }
         let [.., a, b, c, d] = random.0;

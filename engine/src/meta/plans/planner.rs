@@ -1,12 +1,12 @@
 //! Plans a group of commands whose records are committed together, on a single node or in a
 //! cluster. The caller supplies random topic IDs, commits the records and sends the responses.
 
-use super::command::{MetaCommand, Outcome, Refusal};
+use super::command::{Command, Outcome, Refusal};
 use crate::{
     limits::METADATA_GROUP_BYTES,
     meta::{
         image::state::State,
-        records::{record::MetaRecord, replicated::LENGTH_BYTES},
+        records::{record::Record, replicated::LENGTH_BYTES},
     },
     types::TopicId,
 };
@@ -15,7 +15,7 @@ use crate::{
 pub(crate) struct Planner {
     base_version: u64,
     state: State,
-    records: Vec<MetaRecord>,
+    records: Vec<Record>,
     record_bytes: usize,
 }
 
@@ -34,7 +34,7 @@ impl Planner {
     /// Plans `command` on the result of the earlier commands. A refused command adds no records.
     pub(crate) fn plan(
         &mut self,
-        command: &MetaCommand,
+        command: &Command,
         mut random_id: impl FnMut() -> Result<TopicId, Refusal>,
     ) -> Result<Outcome, Refusal> {
         let mut new_id = |state: &State| unused_id(state, &mut random_id);
@@ -43,7 +43,7 @@ impl Planner {
         Ok(outcome)
     }
 
-    fn add(&mut self, records: Vec<MetaRecord>) {
+    fn add(&mut self, records: Vec<Record>) {
         let mut bytes = Vec::new();
         records.iter().for_each(|record| record.encode(&mut bytes));
         self.record_bytes += bytes.len();
@@ -58,7 +58,7 @@ impl Planner {
     }
 
     /// Returns the state after all planned commands, and their records in order.
-    pub(crate) fn finish(self) -> (State, Vec<MetaRecord>) {
+    pub(crate) fn finish(self) -> (State, Vec<Record>) {
         let added = self.state.image().version() - self.base_version;
         assert_eq!(added, self.records.len() as u64, "the state holds exactly the planned records");
         (self.state, self.records)

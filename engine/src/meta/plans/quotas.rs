@@ -3,16 +3,13 @@
 use super::command::Refusal;
 use crate::{
     limits,
-    meta::{image::state::State, records::record::MetaRecord},
+    meta::{image::state::State, records::record::Record},
     quota::{Alteration, Quotas},
 };
 
 impl State {
     /// Returns a record for each entity whose quotas change.
-    pub(super) fn plan_quotas(
-        &self,
-        alterations: &[Alteration],
-    ) -> Result<Vec<MetaRecord>, Refusal> {
+    pub(super) fn plan_quotas(&self, alterations: &[Alteration]) -> Result<Vec<Record>, Refusal> {
         assert!(
             alterations.len() <= limits::QUOTA_ALTERATIONS_MAX,
             "they are one frame of the log"
@@ -25,7 +22,7 @@ impl State {
             changes.iter().for_each(|(key, value)| values.set(*key, *value));
             if values != before {
                 after.set(entity, values);
-                records.push(MetaRecord::QuotasChanged { entity: entity.clone(), values });
+                records.push(Record::QuotasChanged { entity: entity.clone(), values });
             }
         }
         let most = self.broker().metadata_limits().quotas;

@@ -8,7 +8,7 @@ use crate::{
     limits::RESTORE_PRODUCER_ID_JUMP,
     meta::{
         image::{state::State, tiers::deletion_settings},
-        records::{backup::BackupRecords, record::MetaRecord},
+        records::{backup::BackupRecords, record::Record},
     },
     types::{LeaderEpoch, Tier, TierId, TierState, TopicId},
 };
@@ -37,7 +37,7 @@ pub(crate) struct Saved {
     /// The generation of the root tier.
     pub(crate) generation: u32,
     /// ACLs, credentials, quotas, settings, features and producer IDs.
-    pub(crate) others: Vec<MetaRecord>,
+    pub(crate) others: Vec<Record>,
 }
 
 impl Saved {
@@ -47,7 +47,7 @@ impl Saved {
         let (mut saved, mut live) = (Self::default(), std::collections::BTreeMap::new());
         for record in records {
             match record {
-                MetaRecord::TopicCreated { name, id, partitions, overrides } => {
+                Record::TopicCreated { name, id, partitions, overrides } => {
                     let factor = partitions.first().map(|it| it.replicas.len().max(1))?;
                     saved.topics.push(SavedTopic {
                         name,
@@ -60,11 +60,11 @@ impl Saved {
                         tier: None,
                     });
                 }
-                MetaRecord::TierChanged(tier) if tier.state == TierState::Live => {
+                Record::TierChanged(tier) if tier.state == TierState::Live => {
                     live.insert(tier.topic_id, tier);
                 }
-                MetaRecord::TierChanged(tier) => saved.deleted.push(tier),
-                MetaRecord::ConfigChanged { .. } | MetaRecord::MirrorChanged { .. } => return None,
+                Record::TierChanged(tier) => saved.deleted.push(tier),
+                Record::ConfigChanged { .. } | Record::MirrorChanged { .. } => return None,
                 other => saved.others.push(other),
             }
         }
@@ -78,7 +78,7 @@ impl Saved {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum RestoreStep {
     /// One of [`Saved::others`].
-    Record(MetaRecord),
+    Record(Record),
     /// Creates a topic whose partitions start in its `leader_epoch`, with its tier.
     Topic(SavedTopic),
     /// Takes over the deletion of a folder.
@@ -96,13 +96,12 @@ impl State {
         &self,
         request: &str,
         step: &RestoreStep,
-    ) -> Result<Vec<MetaRecord>, Refusal> {
+    ) -> Result<Vec<Record>, Refusal> {
         if self.image().restore_request() != Some(request) {
             return Err(Refusal::InvalidRequest("The restore has ended or changed.".to_owned()));
         }
         let deleted = |tier: &Tier| {
-            let record =
-                MetaRecord::TierChanged(Tier { state: TierState::Deleted, ..tier.clone() });
+            let record = Record::TierChanged(Tier { state: TierState::Deleted, ..tier.clone() });
             self.image().tier_by_id(tier.id).is_none().then_some(record)
         };
         Ok(match step {
@@ -112,17 +111,17 @@ impl State {
             RestoreStep::Remove(id) => {
                 let topic = self.image().topic_by_id(*id);
                 assert!(topic.is_none_or(|it| it.is_coordinators()), "no user's topic is removed");
-                Vec::from_iter(topic.map(|_| MetaRecord::TopicRemoved(*id)))
+                Vec::from_iter(topic.map(|_| Record::TopicRemoved(*id)))
             }
             RestoreStep::Forget(id) => {
                 let gone = |tier| Tier { state: TierState::Gone, ..Tier::clone(tier) };
                 let known = self.image().tier_by_id(*id).map(|tier| gone(&**tier));
-                Vec::from_iter(known.map(MetaRecord::TierChanged))
+                Vec::from_iter(known.map(Record::TierChanged))
             }
             RestoreStep::Finish => {
                 let mut overrides = self.cluster_settings();
                 assert!(overrides.remove(TIER_RESTORE).is_some(), "a restore is in progress");
-                vec![MetaRecord::BrokerConfigChanged { node: None, overrides }]
+                vec![Record::BrokerConfigChanged { node: None, overrides }]
             }
         })
     }
@@ -132,29 +131,29 @@ impl State {
     }
 
     /// What the new cluster has been given already stays, so that its operator can still log in.
-    fn plan_restored_record(&self, record: &MetaRecord) -> Option<MetaRecord> {
+    fn plan_restored_record(&self, record: &Record) -> Option<Record> {
         let image = self.image();
         match record {
-            MetaRecord::ProducerIdsReserved(saved) => {
+            Record::ProducerIdsReserved(saved) => {
                 let next = saved.saturating_add(RESTORE_PRODUCER_ID_JUMP);
                 (*saved > 0 && next > image.next_producer_id())
-                    .then_some(MetaRecord::ProducerIdsReserved(next))
+                    .then_some(Record::ProducerIdsReserved(next))
             }
-            MetaRecord::BrokerConfigChanged { node: None, overrides } => {
+            Record::BrokerConfigChanged { node: None, overrides } => {
                 let mut overrides = overrides.clone();
                 overrides.retain(|name, _| !NodeStates::is_setting(name));
                 overrides.extend(self.cluster_settings());
-                Some(MetaRecord::BrokerConfigChanged { node: None, overrides })
+                Some(Record::BrokerConfigChanged { node: None, overrides })
             }
-            MetaRecord::AclCreated(acl) => (!image.acls().contains(acl)).then(|| record.clone()),
-            MetaRecord::CredentialChanged(change) => {
+            Record::AclCreated(acl) => (!image.acls().contains(acl)).then(|| record.clone()),
+            Record::CredentialChanged(change) => {
                 let is_new = image.stored_credential(&change.user, change.mechanism).is_none();
                 is_new.then(|| record.clone())
             }
-            MetaRecord::GroupConfigChanged { .. }
-            | MetaRecord::SubscriptionChanged { .. }
-            | MetaRecord::QuotasChanged { .. }
-            | MetaRecord::FeatureLevelChanged { .. } => Some(record.clone()),
+            Record::GroupConfigChanged { .. }
+            | Record::SubscriptionChanged { .. }
+            | Record::QuotasChanged { .. }
+            | Record::FeatureLevelChanged { .. } => Some(record.clone()),
             _ => None,
         }
     }
@@ -170,7 +169,7 @@ impl State {
         Ok(overrides)
     }
 
-    fn plan_restored_topic(&self, topic: &SavedTopic) -> Result<Vec<MetaRecord>, Refusal> {
+    fn plan_restored_topic(&self, topic: &SavedTopic) -> Result<Vec<Record>, Refusal> {
         let image = self.image();
         if image.topic_by_id(topic.id).is_some() {
             return Ok(Vec::new());
@@ -184,7 +183,7 @@ impl State {
         assert!(topic.leader_epoch.0 > 0, "a restored topic starts above its saved epochs");
         partitions.iter_mut().for_each(|state| state.leader_epoch = topic.leader_epoch);
         let (name, overrides) = (topic.name.clone(), self.restored_overrides(topic)?);
-        let created = MetaRecord::TopicCreated { name, id: topic.id, partitions, overrides };
-        Ok([created].into_iter().chain(topic.tier.clone().map(MetaRecord::TierChanged)).collect())
+        let created = Record::TopicCreated { name, id: topic.id, partitions, overrides };
+        Ok([created].into_iter().chain(topic.tier.clone().map(Record::TierChanged)).collect())
     }
 }

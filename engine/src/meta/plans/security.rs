@@ -16,7 +16,7 @@ use crate::{
     meta::{
         image::{Image, state::State},
         records::{
-            record::MetaRecord,
+            record::Record,
             replicated::encode_records,
             scram::{CredentialChange, DECOY_USER},
         },
@@ -32,8 +32,7 @@ impl State {
         acls.iter().try_for_each(check).map_err(Refusal::InvalidRequest)?;
         let mut after = self.image().acls().clone();
         let new = acls.iter().filter(|acl| after.insert(acl));
-        let records =
-            new.take(SECURITY_CHANGES_MAX + 1).cloned().map(MetaRecord::AclCreated).collect();
+        let records = new.take(SECURITY_CHANGES_MAX + 1).cloned().map(Record::AclCreated).collect();
         let MetadataLimits { acls: most, acl_bytes, .. } = self.broker().metadata_limits();
         let has_grown = after.count() > self.image().acls().count();
         if has_grown && (after.count() > most || after.text_bytes() > acl_bytes) {
@@ -63,7 +62,7 @@ impl State {
             matches.push(found);
         }
         let distinct: BTreeSet<_> = matches.iter().flatten().cloned().collect();
-        let records = distinct.into_iter().map(MetaRecord::AclDeleted).collect();
+        let records = distinct.into_iter().map(Record::AclDeleted).collect();
         self.plan_security(records, Outcome::AclsDeleted(matches))
     }
 
@@ -80,7 +79,7 @@ impl State {
             let is_fixed = change.user == DECOY_USER && before.is_some();
             if !is_fixed && before != change.credential.as_ref() {
                 after.set_credential(change);
-                records.push(MetaRecord::CredentialChanged(change.clone()));
+                records.push(Record::CredentialChanged(change.clone()));
             }
         }
         self.check_credential_limits(&after)?;
@@ -110,11 +109,7 @@ impl State {
 
     /// The plan for `records`. The protocol level rises with the first of them, so a log
     /// without them stays readable for older releases.
-    fn plan_security(
-        &self,
-        mut records: Vec<MetaRecord>,
-        outcome: Outcome,
-    ) -> Result<Plan, Refusal> {
+    fn plan_security(&self, mut records: Vec<Record>, outcome: Outcome) -> Result<Plan, Refusal> {
         if records.len() > SECURITY_CHANGES_MAX
             || encode_records(&records).len() > SECURITY_CHANGES_BYTES_MAX
         {
@@ -126,7 +121,7 @@ impl State {
                                cluster runs a release that supports them.";
                 return Err(Refusal::Unsupported(message.to_owned()));
             }
-            records.insert(0, MetaRecord::ProtocolLevel(LEVEL));
+            records.insert(0, Record::ProtocolLevel(LEVEL));
         }
         Ok(Plan { records, validate_only: false, answer: PlanOutcome::Known(outcome) })
     }

@@ -15,7 +15,7 @@ use crate::{
     limits,
     meta::{
         image::state::State,
-        records::{name, record::MetaRecord},
+        records::{name, record::Record},
     },
     types::NodeId,
 };
@@ -108,10 +108,10 @@ impl State {
         }
         let before = self.image().broker_overrides().get(&node);
         let is_same = before.map_or(overrides.is_empty(), |before| *before == overrides);
-        let record = MetaRecord::BrokerConfigChanged { node, overrides };
+        let record = Record::BrokerConfigChanged { node, overrides };
         // A topic's own settings may not go together with the new ones that it falls back to.
         let mut after = self.clone();
-        after.apply_record(&record).map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
+        after.apply(&record).map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
         self.check_tier_settings(after.image())?;
         self.keep_schemas_compacted_by_default(after.image())?;
         let records = if is_same { Vec::new() } else { vec![record] };
@@ -162,7 +162,7 @@ impl State {
             return Err(Refusal::InvalidRequest(message));
         }
         let is_same = before.map_or(overrides.is_empty(), |before| **before == overrides);
-        let record = MetaRecord::GroupConfigChanged { group: group.to_owned(), overrides };
+        let record = Record::GroupConfigChanged { group: group.to_owned(), overrides };
         let records = if is_same { Vec::new() } else { vec![record] };
         Ok(Plan { records, validate_only, answer: PlanOutcome::SettingsAltered })
     }

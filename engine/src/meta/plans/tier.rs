@@ -11,7 +11,7 @@ use crate::{
     config::{Overrides, TIER_RESTORE, TierAction, TierRequest, TierSettings, TopicConfig},
     meta::{
         image::{Image, Topic, schemas::SCHEMAS_TOPIC, state::State},
-        records::{levels::TIER_LEVEL, name::CLUSTER_METADATA, record::MetaRecord},
+        records::{levels::TIER_LEVEL, name::CLUSTER_METADATA, record::Record},
     },
     types::{Tier, TierId, TierState, TopicId},
 };
@@ -39,19 +39,17 @@ impl State {
         &self,
         changes: &[TierChange],
         new_id: &mut NewId<'_>,
-    ) -> Result<Vec<MetaRecord>, Refusal> {
+    ) -> Result<Vec<Record>, Refusal> {
         self.check_level(TIER_LEVEL).map_err(|_| unsupported())?;
         let (mut after, mut all) = (self.clone(), Vec::new());
         for change in changes {
             let mut records = after.plan_tier(change, TierId(new_id(&after)?.0))?;
             // The metadata stays readable for older releases until its first tier.
             if !records.is_empty() && after.image().protocol_level() < TIER_LEVEL {
-                records.insert(0, MetaRecord::ProtocolLevel(TIER_LEVEL));
+                records.insert(0, Record::ProtocolLevel(TIER_LEVEL));
             }
             for record in &records {
-                after
-                    .apply_record(record)
-                    .map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
+                after.apply(record).map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
             }
             all.extend(records);
         }
@@ -59,7 +57,7 @@ impl State {
         Ok(all)
     }
 
-    fn plan_tier(&self, change: &TierChange, new_id: TierId) -> Result<Vec<MetaRecord>, Refusal> {
+    fn plan_tier(&self, change: &TierChange, new_id: TierId) -> Result<Vec<Record>, Refusal> {
         let image = self.image();
         let known = |id| image.tier_by_id(id).map(|tier| Tier::clone(tier));
         let tier = match *change {
@@ -84,7 +82,7 @@ impl State {
                 tier.map(|tier| Tier { state, ..tier })
             }
         };
-        Ok(Vec::from_iter(tier.map(MetaRecord::TierChanged)))
+        Ok(Vec::from_iter(tier.map(Record::TierChanged)))
     }
 
     /// Checks the settings of the topic `name`, which is `before` unless it is new.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    record::MetaRecord,
+    record::Record,
     replicated::{decode_records, encode_records},
 };
 use crate::{config::Overrides, types::TopicId};
@@ -13,7 +13,7 @@ const EFFECTIVE: char = '@';
 
 /// The metadata that a restore needs.
 pub(in crate::meta) struct BackupRecords {
-    pub(in crate::meta) records: Vec<MetaRecord>,
+    pub(in crate::meta) records: Vec<Record>,
     /// For each tiered topic, the effective settings that decide which records are deleted.
     pub(in crate::meta) deletion_settings: BTreeMap<TopicId, Overrides>,
 }
@@ -21,7 +21,7 @@ pub(in crate::meta) struct BackupRecords {
 impl BackupRecords {
     pub(in crate::meta) fn encode(mut self) -> Vec<u8> {
         for record in &mut self.records {
-            if let MetaRecord::TopicCreated { id, overrides, .. } = record {
+            if let Record::TopicCreated { id, overrides, .. } = record {
                 let settings = self.deletion_settings.remove(id).into_iter().flatten();
                 overrides.extend(settings.map(|(name, it)| (format!("{EFFECTIVE}{name}"), it)));
             }
@@ -34,7 +34,7 @@ impl BackupRecords {
     pub(in crate::meta) fn decode(bytes: &[u8]) -> Option<Self> {
         let (mut records, mut deletion_settings) = (decode_records(bytes).ok()?, BTreeMap::new());
         for record in &mut records {
-            if let MetaRecord::TopicCreated { id, overrides, .. } = record {
+            if let Record::TopicCreated { id, overrides, .. } = record {
                 let settings: &mut Overrides = deletion_settings.entry(*id).or_default();
                 overrides.retain(|name, value| {
                     let effective = name.strip_prefix(EFFECTIVE);

@@ -36,7 +36,7 @@ pub struct Directory {
 
 /// One change of the metadata.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum MetaRecord {
+pub(crate) enum Record {
     /// What the records from here on may contain.
     FormatLevel(u16),
     /// Which cluster this is, and which node wrote it.
@@ -188,9 +188,9 @@ const SUBSCRIPTION_FIELD: &str = "@client-metrics";
 const ALL_BROKERS: i32 = -1;
 const QUOTAS_CHANGED: u16 = 12;
 
-impl MetaRecord {
+impl Record {
     /// The record that is stored as an ID and named fields: a topic's settings, a mirror or a tier.
-    pub(crate) fn of_id_and_fields(id: TopicId, fields: Overrides) -> Result<Self, String> {
+    fn of_id_and_fields(id: TopicId, fields: Overrides) -> Result<Self, String> {
         match kind_of(&fields) {
             MIRROR_CHANGED => Mirror::of_fields(&fields)
                 .map(|mirror| Self::MirrorChanged { id, mirror })
@@ -203,7 +203,7 @@ impl MetaRecord {
     }
 
     /// The record that is stored as a name and named fields: a group's settings or a subscription.
-    pub(crate) fn of_name_and_fields(name: String, mut fields: Overrides) -> Self {
+    fn of_name_and_fields(name: String, mut fields: Overrides) -> Self {
         match fields.remove(SUBSCRIPTION_FIELD) {
             Some(_) => Self::SubscriptionChanged { name, settings: fields },
             None => Self::GroupConfigChanged { group: name, overrides: fields },
@@ -356,42 +356,36 @@ impl MetaRecord {
     }
 }
 
-fn take_topic_change(rest: &mut Decoder<'_>, kind: u16) -> Result<MetaRecord, String> {
-    check_kind(MetaRecord::of_id_and_fields(rest.id()?, rest.overrides()?)?, kind)
+fn take_topic_change(rest: &mut Decoder<'_>, kind: u16) -> Result<Record, String> {
+    check_kind(Record::of_id_and_fields(rest.id()?, rest.overrides()?)?, kind)
 }
 
-fn take_named_change(rest: &mut Decoder<'_>, kind: u16) -> Result<MetaRecord, String> {
+fn take_named_change(rest: &mut Decoder<'_>, kind: u16) -> Result<Record, String> {
     let (name, fields) = (rest.text(limits::METADATA_GROUP_ID_BYTES_MAX)?, rest.overrides()?);
     if fields.get(SUBSCRIPTION_FIELD).is_some_and(|value| !value.is_empty()) {
         return Err("the record of a client metrics subscription is malformed".to_owned());
     }
-    check_kind(MetaRecord::of_name_and_fields(name, fields), kind)
+    check_kind(Record::of_name_and_fields(name, fields), kind)
 }
 
-fn check_kind(record: MetaRecord, kind: u16) -> Result<MetaRecord, String> {
+fn check_kind(record: Record, kind: u16) -> Result<Record, String> {
     let mismatch = || format!("a record of type {kind} has the fields of another type");
     (record.kind() == kind).then_some(record).ok_or_else(mismatch)
 }
 
-fn take_quotas(rest: &mut Decoder<'_>) -> Result<MetaRecord, String> {
-    quotas::take(rest).map(|(entity, values)| MetaRecord::QuotasChanged { entity, values })
+fn take_quotas(rest: &mut Decoder<'_>) -> Result<Record, String> {
+    quotas::take(rest).map(|(entity, values)| Record::QuotasChanged { entity, values })
 }
 
-fn take_feature_level(rest: &mut Decoder<'_>) -> Result<MetaRecord, String> {
-    features::take(rest).map(|(feature, level)| MetaRecord::FeatureLevelChanged { feature, level })
+fn take_feature_level(rest: &mut Decoder<'_>) -> Result<Record, String> {
+    features::take(rest).map(|(feature, level)| Record::FeatureLevelChanged { feature, level })
 }
 
 /// The fields that store a client metrics subscription with these settings.
-pub(crate) fn subscription_fields(settings: &Overrides) -> Overrides {
+fn subscription_fields(settings: &Overrides) -> Overrides {
     let mut fields = settings.clone();
     fields.insert(SUBSCRIPTION_FIELD.to_owned(), String::new());
     fields
-}
-
-/// Appends the record that is stored as `id` and `fields`, even if the fields are malformed.
-pub(crate) fn encode_id_and_fields(out: &mut Vec<u8>, id: TopicId, fields: &Overrides) {
-    put_header(out, kind_of(fields));
-    put_by_id(out, id, fields);
 }
 
 /// The type of a record that is stored as an ID and `fields`.
@@ -457,10 +451,10 @@ impl Decoder<'_> {
         (0..count).map(|_| PartitionState::take_basic(self)).collect()
     }
 
-    fn changes(&mut self) -> Result<MetaRecord, String> {
+    fn changes(&mut self) -> Result<Record, String> {
         let (id, count) = (self.id()?, self.count(32, limits::TOPIC_PARTITIONS_MAX)?);
         let changes = (0..count).map(|_| Ok((self.u32()?, PartitionState::take_full(self)?)));
-        Ok(MetaRecord::PartitionsChanged { id, changes: changes.collect::<Result<_, String>>()? })
+        Ok(Record::PartitionsChanged { id, changes: changes.collect::<Result<_, String>>()? })
     }
 
     fn overrides(&mut self) -> Result<Overrides, String> {

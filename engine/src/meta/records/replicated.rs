@@ -2,14 +2,14 @@
 //!
 //! The identity and the log directories of a node are local, and never in a replicated record.
 
-use super::record::MetaRecord;
+use super::record::Record;
 use crate::error::{Error, Kind, Result};
 
 /// The size of the length field that precedes each record in a list.
 pub(in crate::meta) const LENGTH_BYTES: usize = size_of::<u32>();
 
 /// Encodes a list of records, each preceded by its length.
-pub(crate) fn encode_records(records: &[MetaRecord]) -> Vec<u8> {
+pub(crate) fn encode_records(records: &[Record]) -> Vec<u8> {
     let mut out = Vec::new();
     for record in records {
         let mut bytes = Vec::new();
@@ -21,7 +21,7 @@ pub(crate) fn encode_records(records: &[MetaRecord]) -> Vec<u8> {
 }
 
 /// The inverse of [`encode_records`]. `Corrupt` also if a record is one that stays local.
-pub(crate) fn decode_records(mut bytes: &[u8]) -> Result<Vec<MetaRecord>> {
+pub(crate) fn decode_records(mut bytes: &[u8]) -> Result<Vec<Record>> {
     let corrupt = |reason: &str| Error::new(Kind::Corrupt, format!("metadata records: {reason}"));
     let mut records = Vec::new();
     while !bytes.is_empty() {
@@ -29,19 +29,19 @@ pub(crate) fn decode_records(mut bytes: &[u8]) -> Result<Vec<MetaRecord>> {
             .split_first_chunk()
             .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize))
             .ok_or_else(|| corrupt("a record is truncated"))?;
-        records.push(MetaRecord::decode(record).map_err(|reason| corrupt(&reason))?);
+        records.push(Record::decode(record).map_err(|reason| corrupt(&reason))?);
         bytes = rest;
     }
     if records.iter().any(is_local) { Err(corrupt("a record is local")) } else { Ok(records) }
 }
 
 /// Whether `record` describes only this node, so that it is never replicated.
-pub(in crate::meta) fn is_local(record: &MetaRecord) -> bool {
+pub(in crate::meta) fn is_local(record: &Record) -> bool {
     matches!(
         record,
-        MetaRecord::FormatLevel(_)
-            | MetaRecord::Identity { .. }
-            | MetaRecord::DirectoryAdded(_)
-            | MetaRecord::DirectoryRemoved(_)
+        Record::FormatLevel(_)
+            | Record::Identity { .. }
+            | Record::DirectoryAdded(_)
+            | Record::DirectoryRemoved(_)
     )
 }

@@ -18,7 +18,7 @@ use crate::{
     limits,
     meta::{
         image::Image,
-        records::record::{Directory, MetaRecord},
+        records::record::{Directory, Record},
         store,
     },
     types::{NodeId, RUN_FILE_NAME, TopicId, uuid_text},
@@ -92,13 +92,13 @@ pub(in crate::meta) fn find(
 }
 
 /// The records by which the metadata log names the `directories` that there are now.
-pub(in crate::meta) fn changes(image: &Image, directories: &Directories) -> Vec<MetaRecord> {
+pub(in crate::meta) fn changes(image: &Image, directories: &Directories) -> Vec<Record> {
     let Directories { present, absent } = directories;
     let is_here = |known: &Directory| present.iter().chain(absent).any(|here| here.id == known.id);
     let gone = image.directories().iter().filter(|known| !is_here(known));
     let new = present.iter().filter(|directory| !image.directories().contains(directory));
-    let removed = gone.map(|directory| MetaRecord::DirectoryRemoved(directory.id.clone()));
-    removed.chain(new.cloned().map(MetaRecord::DirectoryAdded)).collect()
+    let removed = gone.map(|directory| Record::DirectoryRemoved(directory.id.clone()));
+    removed.chain(new.cloned().map(Record::DirectoryAdded)).collect()
 }
 
 /// Directories that the node had, and that are neither found nor given up by the operator.

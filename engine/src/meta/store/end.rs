@@ -15,8 +15,8 @@ use super::{
 use crate::{
     error::{Error, Kind, Result},
     limits::METADATA_PREALLOCATE_BYTES,
-    meta::records::record::MetaRecord,
-    planted::{AnyBug, is_planted},
+    meta::records::record::Record,
+    planted::{Bug, is_planted},
 };
 
 /// `start`, the first bytes of a new log, with the room ahead of them.
@@ -35,7 +35,7 @@ impl Store {
         if !recovered.sealed {
             // Read back is not durable: the process may have been killed before its flush, and a
             // seal that reaches the disk before its frame makes a torn write look like damage.
-            if !is_planted(AnyBug::SealWhatWasFound) {
+            if !is_planted(Bug::SealWhatWasFound) {
                 self.flush()?;
             }
             self.write_seal()?;
@@ -48,12 +48,12 @@ impl Store {
 
     /// Appends a group of records; durable when it returns. Once it is flushed it counts, so want
     /// of room for its seal is no failure of it.
-    pub(super) fn append_frame(&mut self, records: &[MetaRecord]) -> Result<()> {
+    pub(super) fn append_frame(&mut self, records: &[Record]) -> Result<()> {
         self.pay_seal()?;
         let mut bytes = Vec::new();
         file_format::put_frame(&mut bytes, self.next_index, records);
         self.put(&bytes)?;
-        if !is_planted(AnyBug::AnswerUnflushedMetadata) {
+        if !is_planted(Bug::AnswerUnflushedMetadata) {
             self.flush()?;
         }
         self.next_index += records.len() as u64;

@@ -9,7 +9,7 @@
 //! This module does no I/O. Any other invalid bytes are reported as corruption, with their
 //! position, and nothing is truncated.
 
-use crate::{crc::crc32c, limits, meta::records::record::MetaRecord};
+use crate::{crc::crc32c, limits, meta::records::record::Record};
 
 /// First bytes of each file.
 const MAGIC: [u8; 8] = *b"MRMETAF\n";
@@ -48,7 +48,7 @@ pub(super) struct Header {
 #[derive(Debug)]
 pub(super) struct Recovered {
     pub header: Header,
-    pub records: Vec<MetaRecord>,
+    pub records: Vec<Record>,
     /// Index of the next record to be written.
     pub next_index: u64,
     /// Bytes to keep.
@@ -121,7 +121,7 @@ impl Header {
 }
 
 /// Appends a frame of `records`, the first of which has `index`.
-pub(super) fn put_frame(out: &mut Vec<u8>, index: u64, records: &[MetaRecord]) {
+pub(super) fn put_frame(out: &mut Vec<u8>, index: u64, records: &[Record]) {
     let start = out.len();
     out.extend([0; FRAME_PREFIX_BYTES]);
     out.extend(index.to_le_bytes());
@@ -235,7 +235,7 @@ impl<'a> Frame<'a> {
         FRAME_BYTES + self.records.len()
     }
 
-    fn decode(&self, position: usize, out: &mut Vec<MetaRecord>) -> Result<(), String> {
+    fn decode(&self, position: usize, out: &mut Vec<Record>) -> Result<(), String> {
         let located = |reason: &str| format!("{reason} in the record group at byte {position}");
         let mut rest = self.records;
         for _ in 0..self.count {
@@ -244,7 +244,7 @@ impl<'a> Frame<'a> {
             let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
             let (record, tail) =
                 tail.split_at_checked(length).ok_or_else(|| located("a record is truncated"))?;
-            out.push(MetaRecord::decode(record).map_err(|reason| located(&reason))?);
+            out.push(Record::decode(record).map_err(|reason| located(&reason))?);
             rest = tail;
         }
         if rest.is_empty() { Ok(()) } else { Err(located("extra bytes after the last record")) }

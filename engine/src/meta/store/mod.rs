@@ -26,7 +26,7 @@ use self::{
     identity::Identity,
     reading::{Listing, Loaded},
 };
-use super::{image::state::State, records::record::MetaRecord};
+use super::{image::state::State, records::record::Record};
 use crate::{
     error::{Error, Kind, Result},
     io::{
@@ -37,7 +37,7 @@ use crate::{
         health::DiskHealth,
     },
     limits,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::TopicId,
 };
 
@@ -49,7 +49,7 @@ const LOCK_FILE: &str = ".lock";
 /// Durable storage for the writer's records. Tests replace it with a fake.
 pub(super) trait MetadataLog {
     /// Appends the records durably. An error of kind `Full` changes nothing. Any other is final.
-    fn append(&mut self, records: &[MetaRecord]) -> Result<()>;
+    fn append(&mut self, records: &[Record]) -> Result<()>;
     /// Replaces the log with a snapshot if the log has grown long. A failure is final.
     fn checkpoint(&mut self, state: &State) -> Result<()>;
     /// Makes everything durable at a clean shutdown.
@@ -255,7 +255,7 @@ impl Store {
 }
 
 impl MetadataLog for Store {
-    fn append(&mut self, records: &[MetaRecord]) -> Result<()> {
+    fn append(&mut self, records: &[Record]) -> Result<()> {
         self.once(|store| store.append_frame(records))
     }
 
@@ -503,7 +503,7 @@ fn sync_dir(dir: &Path, health: &DiskHealth) -> Result<()> {
 /// Makes the names durable that a start finds in `dir`: a process that was killed may have given
 /// them and not synced them, and a power cut would take all that is built on them.
 fn sync_found(dir: &Path, health: &DiskHealth) -> Result<()> {
-    if is_planted(AnyBug::BelieveFoundNames) { Ok(()) } else { sync_dir(dir, health) }
+    if is_planted(Bug::BelieveFoundNames) { Ok(()) } else { sync_dir(dir, health) }
 }
 
 fn open_dir(dir: &Path) -> Result<Box<dyn PlainFile>> {

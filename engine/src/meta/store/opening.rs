@@ -16,7 +16,7 @@ use crate::{
         image::state::State,
         records::{
             levels::{CLUSTER_FORMAT_LEVEL, FORMAT_LEVEL},
-            record::MetaRecord,
+            record::Record,
         },
         store,
     },
@@ -80,7 +80,7 @@ pub(in crate::meta) fn open_existing(
 pub(in crate::meta) fn open_or_begin(
     broker: Arc<BrokerConfig>,
     health: &DiskHealth,
-    new: Option<(Option<&str>, u16, &[MetaRecord])>,
+    new: Option<(Option<&str>, u16, &[Record])>,
 ) -> Result<Option<Opened>> {
     let dirs = broker.log_dirs.clone();
     let mut locks = dirs.iter().map(|dir| store::lock(dir, health)).collect::<Result<Vec<_>>>()?;
@@ -110,14 +110,14 @@ pub(in crate::meta) fn open_or_begin(
         let Some((cluster_id, level, first)) = rejoining.or(new) else { return Ok(None) };
         let cluster_id = cluster_id.map_or_else(new_cluster_id, |id| Ok(id.to_owned()))?;
         let identity =
-            MetaRecord::Identity { cluster_id, node_id: broker.node_id.unwrap_or(FIRST_NODE_ID) };
-        let records = [&[MetaRecord::FormatLevel(level), identity], first].concat();
+            Record::Identity { cluster_id, node_id: broker.node_id.unwrap_or(FIRST_NODE_ID) };
+        let records = [&[Record::FormatLevel(level), identity], first].concat();
         commit(&mut state, &mut store, &records)?;
     }
     let directories = directories::find(state.image(), &broker, found, health)?;
     // An older program is to refuse what it would not understand by the first of them.
     let raised = state.image().format_level() < FORMAT_LEVEL;
-    let level = raised.then_some(MetaRecord::FormatLevel(FORMAT_LEVEL));
+    let level = raised.then_some(Record::FormatLevel(FORMAT_LEVEL));
     let changes = directories::changes(state.image(), &directories);
     let records: Vec<_> = level.into_iter().chain(changes).collect();
     commit(&mut state, &mut store, &records)?;
@@ -133,13 +133,13 @@ pub(in crate::meta) fn open_or_begin(
 pub(in crate::meta) fn commit(
     state: &mut State,
     store: &mut Store,
-    records: &[MetaRecord],
+    records: &[Record],
 ) -> Result<()> {
     if records.is_empty() {
         return Ok(());
     }
     store.append(records)?;
-    records.iter().try_for_each(|record| state.apply_record(record))
+    records.iter().try_for_each(|record| state.apply(record))
 }
 
 #[cfg(test)]

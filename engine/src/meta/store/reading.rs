@@ -91,7 +91,7 @@ pub(super) fn load(
         }
         let (recovered, length) = read(&path, FileKind::Log, index)?;
         for record in &recovered.records {
-            state.apply_record(record).map_err(|error| about(&path, &error))?;
+            state.apply(record).map_err(|error| about(&path, &error))?;
         }
         next_index = recovered.next_index;
         if logs.peek().is_none() {

@@ -16,8 +16,8 @@ fn new_state() -> State {
     State::new(Arc::new(BrokerConfig::default()))
 }
 
-fn topic(number: u8) -> MetaRecord {
-    MetaRecord::TopicCreated {
+fn topic(number: u8) -> Record {
+    Record::TopicCreated {
         name: format!("topic-{number}"),
         id: TopicId([number; 16]),
         partitions: vec![PartitionState::new_on(NodeId(1)); 2],
@@ -25,9 +25,9 @@ fn topic(number: u8) -> MetaRecord {
     }
 }
 
-fn keep(store: &mut Store, state: &mut State, records: &[MetaRecord]) {
+fn keep(store: &mut Store, state: &mut State, records: &[Record]) {
     store.append(records).expect("appended");
-    records.iter().for_each(|record| state.apply_record(record).expect("applied"));
+    records.iter().for_each(|record| state.apply(record).expect("applied"));
 }
 
 fn reopen(dir: &Path) -> Result<(Store, State)> {
@@ -39,7 +39,7 @@ fn reopen(dir: &Path) -> Result<(Store, State)> {
 fn store_with_two(dir: &Path) -> (Store, State) {
     let mut store = Store::create(dir, &DiskHealth::new()).expect("made");
     let mut state = new_state();
-    keep(&mut store, &mut state, &[MetaRecord::FormatLevel(1), topic(1)]);
+    keep(&mut store, &mut state, &[Record::FormatLevel(1), topic(1)]);
     keep(&mut store, &mut state, &[topic(2)]);
     (store, state)
 }
@@ -212,7 +212,7 @@ fn a_file_of_another_name_is_left_alone() {
 fn what_cannot_be_understood_stops_the_start() {
     let temp = tempfile::tempdir().expect("a directory");
     let mut store = Store::create(temp.path(), &DiskHealth::new()).expect("made");
-    store.append(&[MetaRecord::FormatLevel(99)]).expect("appended");
+    store.append(&[Record::FormatLevel(99)]).expect("appended");
     drop(store);
     let error = reopen(temp.path()).expect_err("newer").to_string();
     assert!(error.contains("level 99, but this release supports only up to 4"), "{error}");
@@ -240,7 +240,7 @@ fn a_failed_flush_is_everybodys_on_the_file_system() {
     let temp = tempfile::tempdir().expect("a directory");
     let health = DiskHealth::new();
     let mut store = Store::create(temp.path(), &health).expect("made");
-    store.append(&[MetaRecord::FormatLevel(1)]).expect("appended");
+    store.append(&[Record::FormatLevel(1)]).expect("appended");
     health.fail("flush of the disk failed");
     let error = store.append(&[topic(1)]).expect_err("the device may have lost anything");
     assert_eq!(
@@ -254,7 +254,7 @@ fn a_failed_flush_is_everybodys_on_the_file_system() {
     let mut store = Store::create(temp.path(), &health).expect("made");
     // Takes writes and has nothing that could be flushed.
     store.file = files().open(Path::new("/dev/null"), Opening::Existing).expect("there");
-    store.append(&[MetaRecord::FormatLevel(1)]).expect_err("cannot be flushed");
+    store.append(&[Record::FormatLevel(1)]).expect_err("cannot be flushed");
     assert!(health.is_failed(), "for all who write there");
 }
 
@@ -351,7 +351,7 @@ fn want_of_descriptors_is_no_failure() {
             store.checkpoint(&state).expect("done, or left for later");
             replaced += usize::from(store.path != log_path(temp.path(), 0));
             store.append(&[topic(number)]).expect("takes no descriptor");
-            state.apply_record(&topic(number)).expect("applied");
+            state.apply(&topic(number)).expect("applied");
             drop(taken);
             let (_, again) = reopen(temp.path()).expect("whole");
             assert!(again.image().topics().eq(state.image().topics()), "{left} left");

@@ -6,8 +6,8 @@ fn update(feature: &str, level: i16, upgrade_type: UpgradeType) -> FeatureUpdate
     FeatureUpdate { feature: feature.to_owned(), level, upgrade_type }
 }
 
-fn levels(updates: Vec<FeatureUpdate>, validate_only: bool) -> MetaCommand {
-    MetaCommand::UpdateFeatures { updates, validate_only }
+fn levels(updates: Vec<FeatureUpdate>, validate_only: bool) -> Command {
+    Command::UpdateFeatures { updates, validate_only }
 }
 
 fn told(image: &Image) -> [i16; 3] {
@@ -18,7 +18,7 @@ fn told(image: &Image) -> [i16; 3] {
 fn levels_survive_restarts() {
     use UpgradeType::{SafeDowngrade, UnsafeDowngrade, Upgrade};
     let temp = tempfile::tempdir().expect("a directory");
-    let start = || writer::start(broker(&[temp.path()]), &DiskHealth::new(), silent());
+    let start = || writer::start(broker(&[temp.path()]), &DiskHealth::new(), silent(), 1);
     let (handle, image) = start().expect("starts");
     assert_eq!(told(&image), [1, 29, 2]);
     let down = || vec![update("group.version", 0, UnsafeDowngrade)];
@@ -44,12 +44,12 @@ fn levels_survive_restarts() {
 fn a_snapshot_holds_the_levels() {
     let mut state = some_state(&[]);
     let down = levels(vec![update("group.version", 0, UpgradeType::SafeDowngrade)], false);
-    state.execute_with_id(&down, TopicId([9; 16])).expect("it can be");
+    state.execute(&down, TopicId([9; 16])).expect("it can be");
     let mut loaded = State::new(broker_with(&[]));
     loaded.load(&state.snapshot(), 7).expect("loads");
     assert_eq!(told(loaded.image()), [0, 29, 2]);
     let up = levels(vec![update("group.version", 1, UpgradeType::Upgrade)], false);
-    state.execute_with_id(&up, TopicId([9; 16])).expect("it can be");
+    state.execute(&up, TopicId([9; 16])).expect("it can be");
     let mut loaded = State::new(broker_with(&[]));
     loaded.load(&state.snapshot(), 7).expect("loads");
     assert_eq!(told(loaded.image()), [1, 29, 2]);
@@ -96,25 +96,25 @@ fn levels_that_cannot_be_are_refused_in_kafkas_words() {
     }
     let mut state = some_state(&[]);
     let down = levels(vec![update(group, 0, SafeDowngrade)], false);
-    state.execute_with_id(&down, TopicId([9; 16])).expect("it can be");
+    state.execute(&down, TopicId([9; 16])).expect("it can be");
     let up = levels(vec![update(group, 1, SafeDowngrade)], false);
-    let refused = state.execute_with_id(&up, TopicId([9; 16])).expect_err("that is no downgrade");
+    let refused = state.execute(&up, TopicId([9; 16])).expect_err("that is no downgrade");
     assert!(refused.message().ends_with("Can't downgrade to a newer version."), "{refused}");
 }
 
 #[test]
 fn a_damaged_record_of_a_level_is_refused() {
-    let record = MetaRecord::FeatureLevelChanged { feature: Feature::GroupVersion, level: 1 };
+    let record = Record::FeatureLevelChanged { feature: Feature::GroupVersion, level: 1 };
     let mut bytes = Vec::new();
     record.encode(&mut bytes);
-    assert_eq!(MetaRecord::decode(&bytes), Ok(record));
+    assert_eq!(Record::decode(&bytes), Ok(record));
     // In the name, in the level's low byte and in its high one.
     for (at, byte) in [(6, b'x'), (bytes.len() - 2, 2), (bytes.len() - 1, 0x80)] {
         let mut damaged = bytes.clone();
         damaged[at] = byte;
-        assert!(MetaRecord::decode(&damaged).is_err(), "byte {at} as {byte}");
+        assert!(Record::decode(&damaged).is_err(), "byte {at} as {byte}");
     }
     for length in 0..bytes.len() {
-        assert!(MetaRecord::decode(&bytes[..length]).is_err(), "cut to {length}");
+        assert!(Record::decode(&bytes[..length]).is_err(), "cut to {length}");
     }
 }

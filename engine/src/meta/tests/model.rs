@@ -57,7 +57,7 @@ const TEXTS: [(&str, &str); 6] = [
 const GOOD_TEXTS: [(&str, &str); 3] =
     [("retention.ms", "1000"), ("segment.bytes", "1048576"), ("cleanup.policy", "compact")];
 
-fn command(random: &mut Random) -> MetaCommand {
+fn command(random: &mut Random) -> Command {
     let topic = random.pick(&NAMES).to_owned();
     let validate_only = random.next().is_multiple_of(8);
     let text = random.pick(&TEXTS);
@@ -65,7 +65,7 @@ fn command(random: &mut Random) -> MetaCommand {
         0..=4 => {
             let configs = (random.next().is_multiple_of(2))
                 .then(|| (text.0.to_owned(), Some(text.1.to_owned())));
-            MetaCommand::CreateTopic(NewTopic {
+            Command::CreateTopic(NewTopic {
                 partitions: random.pick(&[-1, -2, 0, 1, 3, 7, i32::MAX, 10_001]),
                 replication_factor: random.pick(&[-1, -1, 1, 1, 1, 0, 2, i16::MAX]),
                 configs: configs.into_iter().collect(),
@@ -73,14 +73,14 @@ fn command(random: &mut Random) -> MetaCommand {
                 ..NewTopic::with_defaults(&topic)
             })
         }
-        5 => MetaCommand::DeleteTopic(TopicRef::Name(topic)),
-        6 | 7 => MetaCommand::CreatePartitions {
+        5 => Command::DeleteTopic(TopicRef::Name(topic)),
+        6 | 7 => Command::CreatePartitions {
             topic,
             count: random.pick(&[0, 1, 4, 8, 9, 20_000, -1]),
             assignments: random.pick(&[None, None, Some(vec![vec![NodeId(1)]; 3])]),
             validate_only,
         },
-        8 | 9 => MetaCommand::AlterConfig {
+        8 | 9 => Command::AlterConfig {
             resource: ConfigResource::Topic(topic),
             changes: vec![Change {
                 name: text.0.to_owned(),
@@ -92,12 +92,12 @@ fn command(random: &mut Random) -> MetaCommand {
             }],
             validate_only,
         },
-        10 => MetaCommand::ReplaceConfig {
+        10 => Command::ReplaceConfig {
             resource: ConfigResource::Topic(topic),
             overrides: [(text.0.to_owned(), text.1.to_owned())].into(),
             validate_only,
         },
-        _ => MetaCommand::ReserveProducerIds,
+        _ => Command::ReserveProducerIds,
     }
 }
 
@@ -110,22 +110,22 @@ const FIRST_PRODUCER_ID: i64 = (1 + 0x0101_0101 % ((1 << 20) - 1)) << 32;
 
 impl Model {
     /// Does what the command asks, or says by `false` that it cannot be done.
-    fn execute(&mut self, command: &MetaCommand, id: TopicId) -> bool {
+    fn execute(&mut self, command: &Command, id: TopicId) -> bool {
         let before = self.clone();
         let (done, keep) = match command {
-            MetaCommand::CreateTopic(new) => (self.create(new, id), !new.validate_only),
-            MetaCommand::ChangePartitions(_)
-            | MetaCommand::UnregisterBroker(_)
-            | MetaCommand::CreateAcls(_)
-            | MetaCommand::DeleteAcls(_)
-            | MetaCommand::AlterCredentials(_) => {
+            Command::CreateTopic(new) => (self.create(new, id), !new.validate_only),
+            Command::ChangePartitions(_)
+            | Command::UnregisterBroker(_)
+            | Command::CreateAcls(_)
+            | Command::DeleteAcls(_)
+            | Command::AlterCredentials(_) => {
                 unreachable!("the model generates none of these")
             }
-            MetaCommand::DeleteTopic(TopicRef::Name(name)) => {
+            Command::DeleteTopic(TopicRef::Name(name)) => {
                 (self.topics.remove(name).is_some(), true)
             }
-            MetaCommand::DeleteTopic(TopicRef::Id(_)) => unreachable!("not made here"),
-            MetaCommand::CreatePartitions { topic, count, assignments, validate_only } => {
+            Command::DeleteTopic(TopicRef::Id(_)) => unreachable!("not made here"),
+            Command::CreatePartitions { topic, count, assignments, validate_only } => {
                 let Some((_, partitions, _)) = self.topics.get_mut(topic) else { return false };
                 let count = usize::try_from(*count).unwrap_or(0);
                 let fits = assignments.as_ref().is_none_or(|all| all.len() + *partitions == count);
@@ -133,7 +133,7 @@ impl Model {
                 *partitions = count;
                 (done, !validate_only)
             }
-            MetaCommand::AlterConfig { resource, changes, validate_only } => {
+            Command::AlterConfig { resource, changes, validate_only } => {
                 let ConfigResource::Topic(topic) = resource else { unreachable!("not made here") };
                 let Some((_, _, overrides)) = self.topics.get_mut(topic) else { return false };
                 for change in changes {
@@ -146,20 +146,20 @@ impl Model {
                 }
                 (is_good(overrides), !validate_only)
             }
-            MetaCommand::ReplaceConfig { resource, overrides: new, validate_only } => {
+            Command::ReplaceConfig { resource, overrides: new, validate_only } => {
                 let ConfigResource::Topic(topic) = resource else { unreachable!("not made here") };
                 let Some((_, _, overrides)) = self.topics.get_mut(topic) else { return false };
                 overrides.clone_from(new);
                 (is_good(new), !validate_only)
             }
-            MetaCommand::AlterQuotas { .. }
-            | MetaCommand::UpdateFeatures { .. }
-            | MetaCommand::ChangeMirrors(_)
-            | MetaCommand::AlterSubscription { .. }
-            | MetaCommand::ChangeTiers(_) => {
+            Command::AlterQuotas { .. }
+            | Command::UpdateFeatures { .. }
+            | Command::ChangeMirrors(_)
+            | Command::AlterSubscription { .. }
+            | Command::ChangeTiers(_) => {
                 unreachable!("not made here")
             }
-            MetaCommand::ReserveProducerIds => {
+            Command::ReserveProducerIds => {
                 self.next_producer_id = self.next_producer_id.max(FIRST_PRODUCER_ID) + 1000;
                 (true, true)
             }
@@ -219,8 +219,8 @@ fn check(image: &Image, broker: &BrokerConfig) {
 
 fn fresh(broker: &Arc<BrokerConfig>) -> State {
     let mut state = State::new(broker.clone());
-    let identity = MetaRecord::Identity { cluster_id: "c".to_owned(), node_id: NodeId(1) };
-    state.apply_record(&identity).expect("applied");
+    let identity = Record::Identity { cluster_id: "c".to_owned(), node_id: NodeId(1) };
+    state.apply(&identity).expect("applied");
     state
 }
 
@@ -238,7 +238,7 @@ fn random_commands_do_what_the_model_does() {
             let mut id = [1; 16];
             id[..8].copy_from_slice(&step.to_le_bytes());
             let before = state.image().clone();
-            let result = state.execute_with_id(&command, TopicId(id));
+            let result = state.execute(&command, TopicId(id));
             let expected = model.execute(&command, TopicId(id));
             assert_eq!(result.is_ok(), expected, "{command:?}: {result:?}");
             assert_eq!(Model::of(state.image()), model, "{command:?}");
@@ -250,8 +250,8 @@ fn random_commands_do_what_the_model_does() {
             for record in &records {
                 let mut bytes = Vec::new();
                 record.encode(&mut bytes);
-                assert_eq!(MetaRecord::decode(&bytes).as_ref(), Ok(record));
-                replayed.apply_record(record).expect("a record that was planned");
+                assert_eq!(Record::decode(&bytes).as_ref(), Ok(record));
+                replayed.apply(record).expect("a record that was planned");
             }
             assert_eq!(Model::of(replayed.image()), model);
             assert_eq!(replayed.image().version(), state.image().version());
@@ -276,30 +276,30 @@ fn records_that_contradict_the_image_are_corruption() {
     let broker = Arc::new(BrokerConfig::default());
     let mut state = fresh(&broker);
     let id = TopicId([3; 16]);
-    let create = MetaCommand::CreateTopic(NewTopic::with_defaults("t"));
-    let (records, _) = state.execute_with_id(&create, id).expect("made");
-    state.apply_record(&MetaRecord::ProducerIdsReserved(5000)).expect("applied");
+    let create = Command::CreateTopic(NewTopic::with_defaults("t"));
+    let (records, _) = state.execute(&create, id).expect("made");
+    state.apply(&Record::ProducerIdsReserved(5000)).expect("applied");
     let none = TopicId([4; 16]);
     let epoch = |epoch| PartitionState {
         leader_epoch: crate::types::LeaderEpoch(epoch),
         ..PartitionState::new_on(NodeId(1))
     };
-    let change = |partition, state| MetaRecord::PartitionChanged { id, partition, state };
-    state.apply_record(&change(0, epoch(3))).expect("applied");
-    state.apply_record(&MetaRecord::FormatLevel(2)).expect("applied");
+    let change = |partition, state| Record::PartitionChanged { id, partition, state };
+    state.apply(&change(0, epoch(3))).expect("applied");
+    state.apply(&Record::FormatLevel(2)).expect("applied");
     let version = state.image().version();
     for record in [
         records[0].clone(),
-        MetaRecord::TopicRemoved(none),
-        MetaRecord::PartitionsAdded { id: none, partitions: Vec::new() },
-        MetaRecord::ConfigChanged { id: none, overrides: Overrides::new() },
-        MetaRecord::ProducerIdsReserved(4999),
-        MetaRecord::FormatLevel(1),
-        MetaRecord::DirectoryRemoved("none".to_owned()),
+        Record::TopicRemoved(none),
+        Record::PartitionsAdded { id: none, partitions: Vec::new() },
+        Record::ConfigChanged { id: none, overrides: Overrides::new() },
+        Record::ProducerIdsReserved(4999),
+        Record::FormatLevel(1),
+        Record::DirectoryRemoved("none".to_owned()),
         change(1, epoch(4)),
         change(0, epoch(2)),
     ] {
-        let error = state.apply_record(&record).expect_err("contradicts");
+        let error = state.apply(&record).expect_err("contradicts");
         assert_eq!(error.kind(), crate::error::Kind::Corrupt, "{record:?}");
     }
     assert_eq!(state.image().version(), version);

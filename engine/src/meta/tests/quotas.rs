@@ -11,8 +11,8 @@ fn set(parts: &[(&str, Option<&str>)], changes: &[(Key, Option<f64>)]) -> Altera
     Alteration { entity, changes: changes.to_vec() }
 }
 
-fn alter(alterations: Vec<Alteration>, validate_only: bool) -> MetaCommand {
-    MetaCommand::AlterQuotas { alterations, validate_only }
+fn alter(alterations: Vec<Alteration>, validate_only: bool) -> Command {
+    Command::AlterQuotas { alterations, validate_only }
 }
 
 fn told(image: &Image) -> Vec<(String, Vec<(Key, f64)>)> {
@@ -26,7 +26,7 @@ fn told(image: &Image) -> Vec<(String, Vec<(Key, f64)>)> {
 #[test]
 fn quotas_survive_restarts() {
     let temp = tempfile::tempdir().expect("a directory");
-    let start = || writer::start(broker(&[temp.path()]), &DiskHealth::new(), silent());
+    let start = || writer::start(broker(&[temp.path()]), &DiskHealth::new(), silent(), 1);
     let (handle, _) = start().expect("starts");
     let (rate, percent) = (Key::ProducerByteRate, Key::RequestPercentage);
     let all = vec![
@@ -65,16 +65,16 @@ fn a_snapshot_holds_all_quotas_and_their_number_is_bounded() {
     };
     let each = limits::QUOTA_ALTERATIONS_MAX;
     for from in (0..limits::QUOTA_ENTITIES_MAX).step_by(each) {
-        state.execute_with_id(&some(from, each), TopicId([9; 16])).expect("there is room");
+        state.execute(&some(from, each), TopicId([9; 16])).expect("there is room");
     }
-    let more = state.execute_with_id(&some(limits::QUOTA_ENTITIES_MAX, 1), TopicId([9; 16]));
+    let more = state.execute(&some(limits::QUOTA_ENTITIES_MAX, 1), TopicId([9; 16]));
     assert!(matches!(more, Err(Refusal::InvalidRequest(_))), "{more:?}");
-    state.execute_with_id(&some(0, 1), TopicId([9; 16])).expect("no more than before");
+    state.execute(&some(0, 1), TopicId([9; 16])).expect("no more than before");
     let mut loaded = State::new(broker_with(&[]));
     let encoded = state.snapshot().into_iter().map(|record| {
         let mut bytes = Vec::new();
         record.encode(&mut bytes);
-        MetaRecord::decode(&bytes).expect("well formed")
+        Record::decode(&bytes).expect("well formed")
     });
     loaded.load(&encoded.collect::<Vec<_>>(), 7).expect("loads");
     assert_eq!(loaded.image().quotas(), state.image().quotas());
@@ -93,33 +93,30 @@ fn a_node_with_the_default_limit_loads_what_a_raised_one_has_admitted() {
         alter((0..1_000).map(one).collect(), false)
     };
     let id = TopicId([9; 16]);
-    assert_eq!(
-        (0..20).find(|at| state.execute_with_id(&thousand(*at, 9.0), id).is_err()),
-        Some(11)
-    );
+    assert_eq!((0..20).find(|at| state.execute(&thousand(*at, 9.0), id).is_err()), Some(11));
     let mut other = State::new(broker_with(&[]));
     other.load(&state.snapshot(), 7).expect("loads");
     assert_eq!(other.image().quotas().len(), 11_000);
-    other.execute_with_id(&thousand(0, 8.0), id).expect("no more than before");
+    other.execute(&thousand(0, 8.0), id).expect("no more than before");
 }
 
 #[test]
 fn a_damaged_record_of_quotas_is_refused() {
     let changes = [(Key::ProducerByteRate, Some(1.0)), (Key::ConsumerByteRate, Some(2.0))];
     let command = alter(vec![set(&[("user", Some("a"))], &changes)], false);
-    let (records, _) = some_state(&[]).execute_with_id(&command, TopicId([9; 16])).expect("set");
+    let (records, _) = some_state(&[]).execute(&command, TopicId([9; 16])).expect("set");
     let mut bytes = Vec::new();
     records[0].encode(&mut bytes);
-    assert_eq!(MetaRecord::decode(&bytes).as_ref(), Ok(&records[0]));
+    assert_eq!(Record::decode(&bytes).as_ref(), Ok(&records[0]));
     // Type, version, the user's part, its name, no other part, the count, and two quotas.
     for (at, byte) in
         [(4, 3), (4, 0), (7, 0xff), (8, 2), (10, 1), (11, 9), (11, 1), (20, 0), (28, 0x80)]
     {
         let mut damaged = bytes.clone();
         damaged[at] = byte;
-        assert!(MetaRecord::decode(&damaged).is_err(), "byte {at} as {byte}");
+        assert!(Record::decode(&damaged).is_err(), "byte {at} as {byte}");
     }
     for length in 0..bytes.len() {
-        assert!(MetaRecord::decode(&bytes[..length]).is_err(), "cut to {length}");
+        assert!(Record::decode(&bytes[..length]).is_err(), "cut to {length}");
     }
 }

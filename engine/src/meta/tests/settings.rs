@@ -2,18 +2,18 @@
 
 use super::*;
 
-fn set(resource: ConfigResource, settings: &[(&str, &str)]) -> MetaCommand {
+fn set(resource: ConfigResource, settings: &[(&str, &str)]) -> Command {
     let pair = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
     let overrides = settings.iter().map(pair).collect();
-    MetaCommand::ReplaceConfig { resource, overrides, validate_only: false }
+    Command::ReplaceConfig { resource, overrides, validate_only: false }
 }
 
-fn of_all(settings: &[(&str, &str)]) -> MetaCommand {
+fn of_all(settings: &[(&str, &str)]) -> Command {
     set(ConfigResource::Broker(None), settings)
 }
 
-fn execute(state: &mut State, command: &MetaCommand) -> Result<Vec<MetaRecord>, Refusal> {
-    state.execute_with_id(command, TopicId([9; 16])).map(|(records, _)| records)
+fn execute(state: &mut State, command: &Command) -> Result<Vec<Record>, Refusal> {
+    state.execute(command, TopicId([9; 16])).map(|(records, _)| records)
 }
 
 fn retention_ms(state: &State, topic: &str) -> Option<u64> {
@@ -107,6 +107,6 @@ fn only_the_settings_that_hold_have_to_agree_when_a_log_is_read() {
     assert_eq!(error.kind(), crate::error::Kind::Invalid);
 }
 
-fn is_of(record: &MetaRecord, wanted: NodeId) -> bool {
-    matches!(record, MetaRecord::BrokerConfigChanged { node, .. } if *node == Some(wanted))
+fn is_of(record: &Record, wanted: NodeId) -> bool {
+    matches!(record, Record::BrokerConfigChanged { node, .. } if *node == Some(wanted))
 }

@@ -23,16 +23,14 @@ fn stored(kind: u8, key: &[u8], pairs: &[(&str, &str)]) -> Vec<u8> {
     bytes
 }
 
-/// Both types of record are encoded as `bytes` and decoded from them, and have the same effect.
-fn assert_stored(record: &MetaRecord, released: &Record, bytes: &[u8]) {
-    let (mut own, mut other) = (Vec::new(), Vec::new());
-    record.encode(&mut own);
-    released.encode(&mut other);
-    assert_eq!([own, other], [bytes, bytes]);
-    assert_eq!(MetaRecord::decode(bytes).as_ref(), Ok(record));
-    assert_eq!(Record::decode(bytes).as_ref(), Ok(released));
+/// `record` is encoded as `bytes`, decoded from them, and kept in a snapshot.
+fn assert_stored(record: &Record, bytes: &[u8]) {
+    let mut encoded = Vec::new();
+    record.encode(&mut encoded);
+    assert_eq!(encoded, bytes);
+    assert_eq!(Record::decode(bytes).as_ref(), Ok(record));
     let mut state = some_state(&[]);
-    state.apply(released).expect("applied");
+    state.apply(record).expect("applied");
     assert_eq!(state.snapshot().last(), Some(record));
 }
 
@@ -40,8 +38,8 @@ fn tier() -> Tier {
     Tier::new(TierId([7; 16]), OLD, "old".into(), false)
 }
 
-fn subscription() -> MetaRecord {
-    MetaRecord::SubscriptionChanged { name: "s".to_owned(), settings: fields(&[("metrics", "*")]) }
+fn subscription() -> Record {
+    Record::SubscriptionChanged { name: "s".to_owned(), settings: fields(&[("metrics", "*")]) }
 }
 
 #[test]
@@ -49,16 +47,14 @@ fn a_mirror_is_record_22() {
     let mut mirror = Mirror::new(MirrorState::Fenced, None, LeaderEpoch(9));
     mirror.ends = vec![Offset(4), Offset(0), Offset(6)];
     let pairs = [("@ends0", "4,0,6"), ("@epoch", "9"), ("@state", "fenced")];
-    let released = Record::ConfigChanged { id: OLD, overrides: fields(&pairs) };
-    let record = MetaRecord::MirrorChanged { id: OLD, mirror };
-    assert_stored(&record, &released, &stored(22, &OLD.0, &pairs));
+    let record = Record::MirrorChanged { id: OLD, mirror };
+    assert_stored(&record, &stored(22, &OLD.0, &pairs));
 }
 
 #[test]
 fn a_subscription_is_record_23() {
     let pairs = [("@client-metrics", ""), ("metrics", "*")];
-    let released = Record::GroupConfigChanged { group: "s".to_owned(), overrides: fields(&pairs) };
-    assert_stored(&subscription(), &released, &stored(23, b"\x01\x00s", &pairs));
+    assert_stored(&subscription(), &stored(23, b"\x01\x00s", &pairs));
 }
 
 #[test]
@@ -71,29 +67,28 @@ fn a_tier_is_record_24() {
         ("@tier", "live"),
         ("@topic", "AQEBAQEBAQEBAQEBAQEBAQ"),
     ];
-    let released = Record::ConfigChanged { id: TopicId([7; 16]), overrides: fields(&pairs) };
-    assert_stored(&MetaRecord::TierChanged(tier()), &released, &stored(24, &[7; 16], &pairs));
+    assert_stored(&Record::TierChanged(tier()), &stored(24, &[7; 16], &pairs));
 }
 
 #[test]
 fn a_tier_that_could_not_be_decoded_again_is_not_applied() {
-    let record = MetaRecord::TierChanged(Tier { first_epoch: LeaderEpoch(-1), ..tier() });
-    assert!(some_state(&[]).apply_record(&record).is_err());
+    let record = Record::TierChanged(Tier { first_epoch: LeaderEpoch(-1), ..tier() });
+    assert!(some_state(&[]).apply(&record).is_err());
 }
 
 #[test]
 fn a_backup_has_subscriptions_and_the_effective_retention_of_tiered_topics() {
     let mut state = some_state(&[("log.retention.ms", "5000")]);
-    for record in [MetaRecord::TierChanged(tier()), subscription()] {
-        state.apply_record(&record).expect("applied");
+    for record in [Record::TierChanged(tier()), subscription()] {
+        state.apply(&record).expect("applied");
     }
     let bytes = state.image().encode_backup();
     let stored = replicated::decode_records(&bytes).expect("records");
     let effective =
         [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "5000")];
     let marked = Overrides::from(effective.map(|it| (format!("@{}", it.0), it.1.to_owned())));
-    let has_them = |it: &MetaRecord| match it {
-        MetaRecord::TopicCreated { overrides, .. } => *overrides == marked,
+    let has_them = |it: &Record| match it {
+        Record::TopicCreated { overrides, .. } => *overrides == marked,
         _ => false,
     };
     assert!(stored.iter().any(has_them), "{stored:?}");

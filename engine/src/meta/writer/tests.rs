@@ -13,7 +13,7 @@ use std::{
 use super::*;
 use crate::{
     config::{Flag, Sources},
-    meta::{MetaRecord, NewTopic, TopicRef, store::partition_metadata},
+    meta::{NewTopic, Record, TopicRef, store::partition_metadata},
     types::NodeId,
 };
 
@@ -40,8 +40,8 @@ fn silent() -> Publish {
     Box::new(|_| {})
 }
 
-fn create(name: &str) -> MetaCommand {
-    MetaCommand::CreateTopic(NewTopic::with_defaults(name))
+fn create(name: &str) -> Command {
+    Command::CreateTopic(NewTopic::with_defaults(name))
 }
 
 /// A log whose appends tell that they have begun, wait for leave, fail on demand, and are
@@ -53,7 +53,7 @@ struct Fake {
 }
 
 impl MetadataLog for Fake {
-    fn append(&mut self, records: &[MetaRecord]) -> Result<()> {
+    fn append(&mut self, records: &[Record]) -> Result<()> {
         self.begun.send(()).ok();
         self.leave.recv().expect("the test gives leave")?;
         self.appended.fetch_add(records.len() as u64, Ordering::SeqCst);
@@ -101,14 +101,14 @@ fn rig() -> Rig {
 }
 
 impl Rig {
-    fn submit(&self, number: usize, command: MetaCommand) {
+    fn submit(&self, number: usize, command: Command) {
         self.submit_within(number, command, None);
     }
 
-    fn submit_within(&self, number: usize, command: MetaCommand, deadline_ns: Option<u64>) {
+    fn submit_within(&self, number: usize, command: Command, deadline_ns: Option<u64>) {
         let answered = self.answered.clone();
         let done = move |answer| drop(answered.send((number, answer)));
-        self.handle.enqueue(Submission::of(command, deadline_ns, Box::new(done)));
+        self.handle.enqueue(Submission::new(command, deadline_ns, Box::new(done)));
     }
 }
 
@@ -146,7 +146,7 @@ fn a_failed_flush_refuses_everything_from_then_on() {
     rig.leave.send(Err(Error::new(Kind::Fatal, "disk gone"))).expect("runs");
     rig.submit(1, create("lost"));
     rig.submit(2, create("kept"));
-    rig.submit(3, MetaCommand::DeleteTopic(TopicRef::Name("kept".to_owned())));
+    rig.submit(3, Command::DeleteTopic(TopicRef::Name("kept".to_owned())));
     for number in 1..=3 {
         let (at, answer) = rig.answers.recv().expect("answered");
         let refusal = answer.expect_err("refused");
@@ -228,7 +228,7 @@ fn commands_that_wait_are_bounded_in_bytes() {
     let rig = rig();
     let large = |bytes| {
         let configs = [("no.such.setting".to_owned(), Some("x".repeat(bytes)))].into();
-        MetaCommand::CreateTopic(NewTopic { configs, ..NewTopic::with_defaults("large") })
+        Command::CreateTopic(NewTopic { configs, ..NewTopic::with_defaults("large") })
     };
     rig.submit(0, create("held-up"));
     rig.begun.recv().expect("it is under way");
@@ -255,7 +255,7 @@ fn a_stop_answers_what_was_sent_behind_it() {
 }
 
 fn refused(broker: Arc<BrokerConfig>) -> String {
-    let line = start(broker, &DiskHealth::new(), silent()).expect_err("refused").to_string();
+    let line = start(broker, &DiskHealth::new(), silent(), 1).expect_err("refused").to_string();
     assert!(!line.contains('\n'));
     line
 }
@@ -265,7 +265,7 @@ fn directories_of_another_node_are_refused_in_one_line() {
     let temp = tempfile::tempdir().expect("a directory");
     let path = |name: &str| temp.path().join(name);
     let (a, b, c) = (path("a"), path("b"), path("c"));
-    let (handle, image) = start(on(&[&a, &b]), &DiskHealth::new(), silent()).expect("starts");
+    let (handle, image) = start(on(&[&a, &b]), &DiskHealth::new(), silent(), 1).expect("starts");
     let ids: Vec<_> = handle.directories().iter().map(|dir| dir.id.clone()).collect();
     assert!(ids.len() == 2 && ids[0] != ids[1]);
     assert!(refused(on(&[&b])).contains("another process uses"));
@@ -278,12 +278,15 @@ fn directories_of_another_node_are_refused_in_one_line() {
     assert!(line.contains("there is no metadata log in"), "{line}");
     assert!(!b.join("__cluster_metadata").exists(), "the look for it made none");
     let (handle, again) =
-        start(on(&[&a, &b, &c]), &DiskHealth::new(), silent()).expect("a new directory joins");
+        start(on(&[&a, &b, &c]), &DiskHealth::new(), silent(), 1).expect("a new directory joins");
     assert_eq!(again.cluster_id(), image.cluster_id());
     assert!(handle.directories()[..2].iter().map(|dir| &dir.id).eq(&ids));
     handle.stop();
 
-    start(on(&[&path("other")]), &DiskHealth::new(), silent()).expect("another cluster").0.stop();
+    start(on(&[&path("other")]), &DiskHealth::new(), silent(), 1)
+        .expect("another cluster")
+        .0
+        .stop();
     fs::copy(path("other").join("millrace.meta"), b.join("millrace.meta")).expect("copied");
     assert!(refused(on(&[&a, &b])).contains("remove the directory from log.dirs"));
     fs::copy(a.join("millrace.meta"), b.join("millrace.meta")).expect("copied");
@@ -296,7 +299,7 @@ fn directories_of_another_node_are_refused_in_one_line() {
 fn known(dirs: &[&Path], forgotten: &str) -> (Vec<String>, Vec<PathBuf>) {
     let name = "millrace.forgotten.directory.ids";
     let broker = broker(&[("log.dirs", &names(dirs)), (name, forgotten)]);
-    let (handle, image) = start(broker, &DiskHealth::new(), silent()).expect("starts");
+    let (handle, image) = start(broker, &DiskHealth::new(), silent(), 1).expect("starts");
     handle.stop();
     let absent = handle.absent_directories().iter().map(|directory| directory.id.clone());
     (absent.collect(), image.directories().iter().map(|known| known.path.clone()).collect())
@@ -328,7 +331,7 @@ fn a_directory_that_is_gone_is_known_until_it_is_given_up() {
     let temp = tempfile::tempdir().expect("a directory");
     let path = |name: &str| temp.path().join(name);
     let (a, b, moved) = (path("a"), path("b"), path("moved"));
-    let (handle, image) = start(on(&[&a, &b]), &DiskHealth::new(), silent()).expect("starts");
+    let (handle, image) = start(on(&[&a, &b]), &DiskHealth::new(), silent(), 1).expect("starts");
     let id = handle.directories()[1].id.clone();
     assert_eq!(image.directories(), handle.directories());
     handle.execute(create("topic")).expect("made");
@@ -344,7 +347,7 @@ fn a_directory_that_is_gone_is_known_until_it_is_given_up() {
     assert_eq!(known(&[&a, &moved], "").1, [a.clone(), moved.clone()], "found by its mark");
     let line = refused(on(&[&a, &b]));
     assert!(line.contains(&id) && line.contains("b is new to this node"), "{line}");
-    let (handle, image) = start(on(&[&a]), &DiskHealth::new(), silent()).expect("starts");
+    let (handle, image) = start(on(&[&a]), &DiskHealth::new(), silent(), 1).expect("starts");
     handle.stop();
     drop(handle);
     let topic = image.topic("topic").expect("made").id;
@@ -365,7 +368,7 @@ fn a_directory_of_kafka_or_without_its_log_is_refused() {
     fs::write(dir.join("meta.properties"), "version=1\n").expect("written");
     assert!(refused(on(&[&dir])).contains("belongs to an Apache Kafka broker"));
     fs::remove_file(dir.join("meta.properties")).expect("removed");
-    start(on(&[&dir]), &DiskHealth::new(), silent()).expect("starts").0.stop();
+    start(on(&[&dir]), &DiskHealth::new(), silent(), 1).expect("starts").0.stop();
     fs::remove_dir_all(dir.join("__cluster_metadata")).expect("removed");
     assert!(refused(on(&[&dir])).contains("there is no metadata log"));
     let file = temp.path().join("file");
@@ -378,12 +381,12 @@ fn a_node_id_given_first_stays() {
     let temp = tempfile::tempdir().expect("a directory");
     let dir = names(&[temp.path()]);
     let given = broker(&[("log.dirs", &dir), ("node.id", "42")]);
-    let (handle, image) = start(given, &DiskHealth::new(), silent()).expect("starts");
+    let (handle, image) = start(given, &DiskHealth::new(), silent(), 1).expect("starts");
     assert_eq!(image.node_id(), NodeId(42));
     handle.stop();
     drop(handle);
     let (handle, image) =
-        start(broker(&[("log.dirs", &dir)]), &DiskHealth::new(), silent()).expect("starts");
+        start(broker(&[("log.dirs", &dir)]), &DiskHealth::new(), silent(), 1).expect("starts");
     assert_eq!(image.node_id(), NodeId(42));
     handle.stop();
 }

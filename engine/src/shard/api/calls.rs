@@ -2,7 +2,6 @@
 //! time, leader epoch ends, DeleteRecords, and moves between log directories.
 
 use super::handovers::Handovers;
-pub use crate::shard::messaging::frame::CallCode as Call;
 use crate::{
     io::Env,
     limits::{DRAIN_POLL, DRAIN_WAIT},
@@ -17,8 +16,30 @@ use crate::{
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::CallAnswer;
+/// A request off the hot path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Call {
+    /// First offset.
+    Earliest,
+    /// High watermark.
+    Latest,
+    /// Last stable offset.
+    LatestStable,
+    /// First record at or after the argument, a time in milliseconds.
+    AtTimestamp,
+    /// The record of the largest timestamp.
+    MaxTimestamp,
+    /// Raise the log start to the argument; -1 is the high watermark.
+    DeleteRecords,
+    /// End offset of the largest epoch at or below the argument.
+    EpochEnd,
+    /// Have the log moved to the log directory of this index, in the background.
+    MoveTo,
+    /// As `AtTimestamp`, below the last stable offset.
+    StableAtTimestamp,
+    /// As `MaxTimestamp`, if that record is below the last stable offset.
+    StableMaxTimestamp,
+}
 
 /// An offset with its timestamp and leader epoch. A field that does not apply is -1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

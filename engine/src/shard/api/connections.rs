@@ -6,7 +6,7 @@ use crate::{
     io::Env,
     shard::{
         Shard,
-        messaging::message::{Arrival, ShardMessage},
+        messaging::message::{Arrival, Message},
         sync::signal::Signal,
     },
     types::ShardId,
@@ -39,7 +39,7 @@ impl<E: Env> Shard<E> {
         if to == self.id() {
             self.inner.connections.add(arrival);
         } else {
-            self.postbox().post_message(to, ShardMessage::Connection(arrival));
+            self.postbox().post_message(to, Message::Connection(arrival));
         }
     }
 

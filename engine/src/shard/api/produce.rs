@@ -9,7 +9,7 @@ use crate::{
         failure::Failure,
         messaging::{
             frame::{Header, ProducedCode, key_of},
-            message::ShardMessage,
+            message::Message,
             postbox::Waiter,
         },
         partition::reply::ProduceReply,
@@ -54,7 +54,7 @@ impl<E: Env> Shard<E> {
             return self.take_claimed(claimed, ProduceReply::Local(slot));
         }
         let (from, batch) = (self.id(), Box::new(claimed));
-        let message = |token| ShardMessage::Claimed { from, token, batch };
+        let message = |token| Message::Claimed { from, token, batch };
         self.send_request(owner, Waiter::Produce(slot), message).await;
     }
 

@@ -46,8 +46,8 @@ impl<'a, E: Env> ProduceGroup<'a, E> {
     /// A group for a request with `batches` batches.
     #[must_use]
     pub fn new(shard: &'a Shard<E>, acks: i8, batches: usize) -> Self {
-        let most = if shard.postbox().takes_groups() { HOP_GROUP_FRAMES_MAX } else { 1 };
-        Self { shard, acks, held: SmallVec::new(), held_bytes: 0, capacity: batches.clamp(1, most) }
+        let capacity = batches.clamp(1, HOP_GROUP_FRAMES_MAX);
+        Self { shard, acks, held: SmallVec::new(), held_bytes: 0, capacity }
     }
 
     /// As [`Shard::produce`], but a batch for another shard waits for [`ProduceGroup::send`].

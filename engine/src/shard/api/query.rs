@@ -5,7 +5,6 @@
 
 use std::path::Path;
 
-pub use crate::released::shard::{Query, QueryResponse};
 pub use crate::shard::values::query::OpenLog;
 use crate::{
     error::Kind,
@@ -65,7 +64,7 @@ impl<E: Env> Shard<E> {
     pub fn disk_metrics(&self) -> Vec<DiskMetrics> {
         let metrics = self.log_directories().iter().map(|directory| {
             let (meter, health) = (directory.disk.metering().meter(), directory.disk.health());
-            DiskMetrics::new(&directory.path, self.id(), meter, health.clone())
+            DiskMetrics::new(&directory.path, meter, health.clone())
         });
         metrics.collect()
     }
@@ -114,7 +113,7 @@ impl<E: Env> Request<E> for FaultyLogs {
 }
 
 /// Asks a shard for its open logs, and for the copies that are to replace some of them.
-pub(crate) struct OpenLogs;
+pub(in crate::shard) struct OpenLogs;
 
 impl<E: Env> Request<E> for OpenLogs {
     type Response = Vec<OpenLog>;

@@ -20,7 +20,6 @@ use crate::{
         failure::Failure,
         messaging::{
             frame::{Header, ReadCode, key_of},
-            message::ShardMessage,
             postbox::Waiter,
         },
         partition::reads::Reading,
@@ -256,11 +255,7 @@ impl<E: Env> Shard<E> {
     async fn ask_read(&self, one: &Visit, read: ReadSpec, mode: ReadMode, slot: Slot<Fetched>) {
         let Visit { partition, watch, .. } = *one;
         let message = |token| {
-            if mode == ReadMode::Strict {
-                return ShardMessage::StrictRead { from: self.id(), token, partition, read, watch };
-            }
-            let (partition, counts) = (key_of(partition), mode == ReadMode::Count);
-            let header = Header::Read { token, partition, read, counts, watch };
+            let header = Header::Read { token, partition: key_of(partition), read, mode, watch };
             self.postbox().frame(&header, Chain::new())
         };
         self.send_request(one.owner, Waiter::Read(slot), message).await;

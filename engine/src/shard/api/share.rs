@@ -36,13 +36,9 @@ impl<E: Env> Shard<E> {
     }
 
     /// The log start and the high watermark of a partition on any node, for a share group's lag.
-    /// `None` if its leader does not respond.
-    pub async fn log_bounds(&self, partition: TopicPartition) -> Option<(Offset, Offset)> {
-        self.log_bounds_and_stall(partition, None).await.map(|(start, end, _)| (start, end))
-    }
-
-    /// As [`Shard::log_bounds`], and why delivery to `group` waits for an operator there.
-    pub async fn log_bounds_and_stall(
+    /// The text says why delivery to `group` waits for an operator there. `None` if the leader does
+    /// not respond.
+    pub async fn log_bounds(
         &self,
         partition: TopicPartition,
         group: Option<&str>,

@@ -89,7 +89,7 @@ impl<E: Env> Shard<E> {
                 continue;
             }
             let began_ns = self.env().monotonic_ns();
-            let compacted = partition.log().compact_within(limits).await;
+            let compacted = partition.log().compact(limits).await;
             partition.mark_changed();
             self.inner.context.count_activity(|it| {
                 it.compaction_ns += self.env().monotonic_ns() - began_ns;

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     io::Env,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::{Shard, messaging::wake_up::WaitState, requests::Request, routing::Router},
     share::{Acknowledgement, Acquisition, SessionId},
     types::TopicPartition,
@@ -84,7 +84,7 @@ impl<E: Env> Request<E> for Acknowledge {
         };
         async move {
             let share = changed?;
-            if is_planted(AnyBug::AcknowledgeBeforeSave) { Ok(()) } else { share.saved().await }
+            if is_planted(Bug::AcknowledgeBeforeSave) { Ok(()) } else { share.saved().await }
         }
     }
 }

@@ -8,7 +8,7 @@ use super::{
     Deliveries,
     dead_letters::check_topic_name,
     interests::Interests,
-    receipt::{DownloadBudget, Receipt},
+    receipt::Receipt,
     requests::{Acknowledge, Acquire, Attach, Detach, Measure, StopWaiting, Visit},
     values::{CachedSettings, Delivered, DeliveryError},
     waiters::Availability,
@@ -141,20 +141,8 @@ impl<E: Env> ShareSession<E> {
 
     /// Locks records of the `wanted` partitions, and waits up to `wait` for the first. Returns the
     /// partitions that have records or an error. A caller that cancels this must drop the session.
+    /// A delivery counts as an attempt only once `receipt` is confirmed.
     pub async fn fetch(
-        &mut self,
-        wanted: &[TopicPartition],
-        limits: FetchLimits,
-        wait: Duration,
-    ) -> Results {
-        let receipt = Receipt::new(&DownloadBudget::new(usize::MAX));
-        receipt.confirm();
-        self.fetch_to_send(wanted, limits, wait, &receipt).await
-    }
-
-    /// As [`ShareSession::fetch`], for records that have yet to reach their consumer. Their
-    /// delivery counts as an attempt only once `receipt` is confirmed.
-    pub async fn fetch_to_send(
         &mut self,
         wanted: &[TopicPartition],
         limits: FetchLimits,

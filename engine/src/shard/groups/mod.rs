@@ -162,7 +162,7 @@ fn expression_of(call: &Call) -> Option<String> {
 }
 
 /// A call to the group coordinator of a partition.
-pub(crate) struct GroupCall(pub(crate) TopicPartition, pub(crate) Call);
+pub(super) struct GroupCall(pub(super) TopicPartition, pub(super) Call);
 
 impl<E: Env> Request<E> for GroupCall {
     type Response = Option<Outcome>;

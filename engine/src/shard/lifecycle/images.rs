@@ -178,11 +178,8 @@ impl<E: Env> Shard<E> {
         }
         let version = image.version();
         self.inner.applied.retired.reach(self.postbox(), version);
-        // Logs obey these settings of the broker, whose changes leave their topic as it is.
-        let of_broker = |image: &Image| {
-            let config = image.config();
-            (config.producer_id_expiration_ms, config.segment_jitter_ms(&Default::default()))
-        };
+        // Logs obey this setting of the broker, whose change leaves their topic as it is.
+        let of_broker = |image: &Image| image.config().producer_id_expiration_ms;
         let all = before.version() == image.version() || of_broker(before) != of_broker(image);
         let changed: Vec<_> = if all {
             image.topics().collect()
@@ -290,7 +287,6 @@ impl<E: Env> Shard<E> {
     async fn reconfigure(&self, topic: &Topic, visited: &mut usize) -> Vec<TopicPartition> {
         let mut unopened = Vec::new();
         let owned: Vec<_> = self.owned(topic).collect();
-        let jitter_ms = self.image().config().segment_jitter_ms(&topic.overrides);
         for partition in owned {
             *visited += 1;
             if visited.is_multiple_of(REPLICAS_PER_TURN) {
@@ -310,7 +306,6 @@ impl<E: Env> Shard<E> {
                 if let Some(state) = topic.partition(partition.partition) {
                     found.raise_epoch_if_alone(state.leader_epoch);
                 }
-                found.log().set_roll_jitter(jitter_ms);
                 if let Err(error) =
                     found.log().set_settings(settings::in_force(&self.inner.context, topic))
                 {
@@ -383,7 +378,6 @@ impl<E: Env> Shard<E> {
             settings::in_force(&self.inner.context, topic),
         )
         .await?;
-        log.set_roll_jitter(self.image().config().segment_jitter_ms(&topic.overrides));
         let mut recovered = self.inner.recovered.get();
         recovered += Recovered::of(&report);
         self.inner.recovered.set(recovered);

@@ -15,11 +15,12 @@ use rkyv::{
 
 use crate::{
     limits::HOP_FRAME_BYTES,
+    shard::values::fetched::ReadMode,
     types::{PartitionIndex, TopicId, TopicPartition},
 };
 
 /// Names the layout of [`Header`]; grows with every change to it.
-pub const SCHEMA: u32 = 6;
+pub const SCHEMA: u32 = 7;
 
 /// A request or response between shards. It holds only integers, which the caller interprets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -52,8 +53,8 @@ pub enum Header {
         partition: PartitionKey,
         /// What to read.
         read: ReadSpec,
-        /// Whether only to say how much there is to read.
-        counts: bool,
+        /// How to read it.
+        mode: ReadMode,
         /// The watch that fires when the partition changes, or zero.
         watch: u64,
     },
@@ -68,31 +69,6 @@ pub enum Header {
     Moved {
         /// The token of its consumer.
         watch: u64,
-    },
-    /// Removes a watch. Only programs on the released queues send it.
-    Unwatch {
-        /// The watch token of `Read`.
-        watch: u64,
-        /// The partition that is watched.
-        partition: PartitionKey,
-    },
-    /// A request that is not on the hot path. Shards no longer send it.
-    Call {
-        /// The asking shard's token.
-        token: u64,
-        /// Whose log.
-        partition: PartitionKey,
-        /// The request.
-        call: CallCode,
-        /// Its argument.
-        argument: i64,
-    },
-    /// The response to `Call`.
-    CallDone {
-        /// The asking shard's token.
-        token: u64,
-        /// What was found.
-        result: CallResultCode,
     },
     /// The sender asks nothing any more: its connections are closed.
     Drained {
@@ -191,44 +167,6 @@ pub struct ReadCode {
     pub record_bytes: u64,
 }
 
-/// Questions off the hot path.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
-pub enum CallCode {
-    /// First offset.
-    Earliest,
-    /// High watermark.
-    Latest,
-    /// Last stable offset.
-    LatestStable,
-    /// First record at or after the argument, a time in milliseconds.
-    AtTimestamp,
-    /// The record of the largest timestamp.
-    MaxTimestamp,
-    /// Raise the log start to the argument; -1 is the high watermark.
-    DeleteRecords,
-    /// End offset of the largest epoch at or below the argument.
-    EpochEnd,
-    /// Have the log moved to the log directory of this index, in the background.
-    MoveTo,
-    /// As `AtTimestamp`, below the last stable offset.
-    StableAtTimestamp,
-    /// As `MaxTimestamp`, if that record is below the last stable offset.
-    StableMaxTimestamp,
-}
-
-/// The response to a call, as integers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
-pub struct CallResultCode {
-    /// 0, or the position of the failure in its enumeration.
-    pub failure: u8,
-    /// Offset, or -1.
-    pub offset: i64,
-    /// Timestamp in milliseconds, or -1.
-    pub timestamp_ms: i64,
-    /// Leader epoch, or -1.
-    pub leader_epoch: i32,
-}
-
 /// An encoded [`Header`].
 #[derive(Clone)]
 pub struct Frame {
@@ -287,12 +225,9 @@ mod tests {
         vec![
             Header::Produce { token: 1, partition: KEY, acks: -1, now_ms: 5, batch: [9; 61] },
             Header::Produced { token: 1, result: ProducedCode::default() },
-            Header::Read { token: 2, partition: KEY, read, counts: true, watch: 8 },
+            Header::Read { token: 2, partition: KEY, read, mode: ReadMode::Count, watch: 8 },
             Header::ReadDone { token: 2, result: ReadCode { diverging, ..Default::default() } },
             Header::Moved { watch: 8 },
-            Header::Unwatch { watch: 8, partition: KEY },
-            Header::Call { token: 3, partition: KEY, call: CallCode::AtTimestamp, argument: 1 },
-            Header::CallDone { token: 3, result: CallResultCode::default() },
             Header::Retired { shard: 1, version: 4 },
             Header::Applied { shard: 1, version: 4 },
             Header::Drained { shard: 1 },

@@ -9,14 +9,9 @@ use crate::{
     },
     meta::Image,
     quota::Usage,
-    shard::{
-        messaging::frame::{Frame, ReadSpec},
-        values::produce::ClaimedBatch,
-    },
-    types::{ShardId, TopicPartition},
+    shard::{messaging::frame::Frame, values::produce::ClaimedBatch},
+    types::ShardId,
 };
-
-pub use crate::released::shard::Message;
 
 /// A connection that some shard accepted and another may serve.
 pub struct Arrival {
@@ -41,8 +36,7 @@ impl Envelope {
 
 /// A message to a shard, from another shard or from the control thread.
 #[expect(clippy::large_enum_variant, reason = "the hot one is the large one; no box")]
-#[non_exhaustive]
-pub enum ShardMessage {
+pub enum Message {
     /// A header with its payload handle (empty for most).
     Data {
         /// The sending shard.
@@ -88,23 +82,7 @@ pub enum ShardMessage {
     Usage(Arc<[Usage]>),
     /// Drain, flush, close and end, from the control thread.
     Stop,
-    /// A read that returns nothing if its first batch exceeds the limit. Its response is that of
-    /// any other read.
-    #[non_exhaustive]
-    StrictRead {
-        /// The requesting shard.
-        from: ShardId,
-        /// The asking shard's token.
-        token: u64,
-        /// The partition.
-        partition: TopicPartition,
-        /// What to read.
-        read: ReadSpec,
-        /// The watch that fires when the partition changes, or zero.
-        watch: u64,
-    },
     /// Several headers with their payloads, which count as that many `Data` messages in order.
-    #[non_exhaustive]
     Frames {
         /// The sending shard.
         from: ShardId,

@@ -5,7 +5,6 @@
 
 pub mod frame;
 pub mod message;
-pub(super) mod outlet;
 mod pending;
 pub(super) mod postbox;
 pub(super) mod wake_up;

@@ -16,12 +16,11 @@ use smallvec::SmallVec;
 
 use super::{
     frame::{Frame, Header, ProducedCode},
-    message::{Envelope, ShardMessage},
-    outlet::{Closed, Outlet},
+    message::{Envelope, Message},
     pending::Pending,
 };
 use crate::{
-    io::{Env, buf::Chain},
+    io::{Env, buf::Chain, mesh::Mesh},
     limits::HOP_GROUP_FRAMES_MAX,
     shard::{
         sync::{join::Slot, signal::Signal},
@@ -33,6 +32,9 @@ use crate::{
 /// The shard that collects what all shards must know, and passes it on. If each shard told all
 /// others, the messages would grow with the square of the shards.
 pub(in crate::shard) const COLLECTOR: ShardId = ShardId(0);
+
+/// The receiving shard has ended, so the process is stopping.
+pub(in crate::shard) struct Closed;
 
 /// The requester of an outstanding request.
 pub(in crate::shard) enum Waiter {
@@ -46,10 +48,10 @@ pub(in crate::shard) enum Waiter {
 pub(in crate::shard) struct Postbox<E: Env> {
     id: ShardId,
     env: E,
-    outlet: Outlet,
+    mesh: Mesh<Message>,
     pending: RefCell<Pending<Waiter>>,
     /// The responses that found a full queue, by target shard.
-    outbox: RefCell<Vec<VecDeque<ShardMessage>>>,
+    outbox: RefCell<Vec<VecDeque<Message>>>,
     /// The results of batches that are still to be sent, each with its shard and token.
     results: RefCell<Vec<(ShardId, u64, ProducedCode)>>,
     has_results: Signal,
@@ -57,10 +59,10 @@ pub(in crate::shard) struct Postbox<E: Env> {
 }
 
 impl<E: Env> Postbox<E> {
-    pub(in crate::shard) fn new(id: ShardId, count: u16, env: E, outlet: Outlet) -> Rc<Self> {
+    pub(in crate::shard) fn new(id: ShardId, count: u16, env: E, mesh: Mesh<Message>) -> Rc<Self> {
         let outbox = RefCell::new((0..count).map(|_| VecDeque::new()).collect());
         let (pending, results, has_results, hops) = Default::default();
-        Rc::new(Self { id, env, outlet, pending, outbox, results, has_results, hops })
+        Rc::new(Self { id, env, mesh, pending, outbox, results, has_results, hops })
     }
 
     /// Sends the request that `request` builds for a token, and waits for space in the queue. If
@@ -69,16 +71,11 @@ impl<E: Env> Postbox<E> {
         &self,
         to: ShardId,
         waiter: Waiter,
-        request: impl FnOnce(u64) -> ShardMessage,
+        request: impl FnOnce(u64) -> Message,
     ) -> Result<(), Closed> {
         let mut unsent = Unsent::new(self);
         let token = unsent.add(waiter);
         unsent.send(to, request(token)).await
-    }
-
-    /// Whether several frames can travel as one message.
-    pub(in crate::shard) fn takes_groups(&self) -> bool {
-        self.outlet.takes_groups()
     }
 
     /// Builds one message from `count` headers and their payloads.
@@ -86,7 +83,7 @@ impl<E: Env> Postbox<E> {
         &self,
         count: usize,
         mut next: impl FnMut() -> (Header, Chain),
-    ) -> ShardMessage {
+    ) -> Message {
         assert!((1..=HOP_GROUP_FRAMES_MAX).contains(&count), "a message is short work");
         let mut encode = || {
             let (header, payload) = next();
@@ -94,9 +91,9 @@ impl<E: Env> Postbox<E> {
         };
         if count == 1 {
             let (frame, payload) = encode();
-            return ShardMessage::Data { from: self.id, frame, payload };
+            return Message::Data { from: self.id, frame, payload };
         }
-        ShardMessage::Frames { from: self.id, frames: (0..count).map(|_| encode()).collect() }
+        Message::Frames { from: self.id, frames: (0..count).map(|_| encode()).collect() }
     }
 
     /// Sends the result of a batch, together with the others of the current task.
@@ -106,9 +103,6 @@ impl<E: Env> Postbox<E> {
         token: u64,
         it: ProducedCode,
     ) {
-        if !self.takes_groups() {
-            return self.post(to, &Header::Produced { token, result: it }, Chain::new());
-        }
         self.results.borrow_mut().push((to, token, it));
         self.has_results.fire();
     }
@@ -147,8 +141,8 @@ impl<E: Env> Postbox<E> {
     }
 
     /// Builds a message of this shard from a header and a payload.
-    pub(in crate::shard) fn frame(&self, header: &Header, payload: Chain) -> ShardMessage {
-        ShardMessage::Data { from: self.id, frame: Frame::encode(header), payload }
+    pub(in crate::shard) fn frame(&self, header: &Header, payload: Chain) -> Message {
+        Message::Data { from: self.id, frame: Frame::encode(header), payload }
     }
 
     /// Sends a response without waiting. If the queue is full, the response goes out later.
@@ -163,17 +157,17 @@ impl<E: Env> Postbox<E> {
     }
 
     /// Sends a message that has no response, and waits for space in the queue.
-    pub(in crate::shard) async fn send(&self, to: ShardId, message: ShardMessage) {
+    pub(in crate::shard) async fn send(&self, to: ShardId, message: Message) {
         self.count_hop();
         // A shard that has ended needs no message.
-        let _ = self.outlet.send(to, message).await;
+        let _ = self.mesh.send(to, message).await;
     }
 
     /// Sends a message to each other shard whose queue has space for it.
-    pub(in crate::shard) fn offer_to_all(&self, message: impl Fn() -> ShardMessage) {
+    pub(in crate::shard) fn offer_to_all(&self, message: impl Fn() -> Message) {
         for other in self.others() {
             self.count_hop();
-            drop(self.outlet.try_send(other, message()));
+            drop(self.mesh.try_send(other, message()));
         }
     }
 
@@ -196,14 +190,14 @@ impl<E: Env> Postbox<E> {
     }
 
     /// As [`Postbox::post`], for a message that is not a frame. It counts no hop.
-    pub(in crate::shard) fn post_message(self: &Rc<Self>, to: ShardId, message: ShardMessage) {
+    pub(in crate::shard) fn post_message(self: &Rc<Self>, to: ShardId, message: Message) {
         let mut outbox = self.outbox.borrow_mut();
         let waiting = outbox.get_mut(usize::from(to.0)).expect("there is such a shard");
         if !waiting.is_empty() {
             waiting.push_back(message);
             return;
         }
-        let Some(message) = self.outlet.try_send(to, message) else { return };
+        let Err(message) = self.mesh.try_send(to, message) else { return };
         waiting.push_back(message);
         drop(outbox);
         let postbox = self.clone();
@@ -215,16 +209,16 @@ impl<E: Env> Postbox<E> {
             // The entry stays in place while it is sent, so that nothing overtakes it.
             let Some(message) = self.take_outbox(to) else { return };
             // A shard that has ended needs no response.
-            let _ = self.outlet.send(to, message).await;
+            let _ = self.mesh.send(to, message).await;
             self.outbox.borrow_mut()[usize::from(to.0)].pop_front();
         }
     }
 
     /// The next message for `to`, with a placeholder left in its place.
-    fn take_outbox(&self, to: ShardId) -> Option<ShardMessage> {
+    fn take_outbox(&self, to: ShardId) -> Option<Message> {
         let mut outbox = self.outbox.borrow_mut();
         let front = outbox[usize::from(to.0)].front_mut()?;
-        Some(std::mem::replace(front, ShardMessage::Stop))
+        Some(std::mem::replace(front, Message::Stop))
     }
 }
 
@@ -250,12 +244,12 @@ impl<'a, E: Env> Unsent<'a, E> {
     pub(in crate::shard) fn send(
         &mut self,
         to: ShardId,
-        message: ShardMessage,
+        message: Message,
     ) -> impl Future<Output = Result<(), Closed>> {
         assert_ne!(to, self.postbox.id, "a shard handles its own requests without a message");
         self.postbox.count_hop();
-        let sending = self.postbox.outlet.send(to, message);
-        async move { sending.await.map(|()| self.tokens.clear()) }
+        let sending = self.postbox.mesh.send(to, message);
+        async move { sending.await.map(|()| self.tokens.clear()).map_err(|_| Closed) }
     }
 }
 

@@ -7,7 +7,7 @@ use super::{Partition, ProduceReply, Purpose, Wanted};
 use crate::{
     batch::Accepted,
     io::Env,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::failure::Failure,
     types::{LeaderEpoch, Offset},
 };
@@ -59,7 +59,7 @@ impl<E: Env> Partition<E> {
             }
             Condition::Barrier => true,
         };
-        let conflict = !holds && !is_planted(AnyBug::AppendSchemaAtAnyOffset);
+        let conflict = !holds && !is_planted(Bug::AppendSchemaAtAnyOffset);
         let fence = self.mirroring.refuses_producer(&wanted.batch.header, &log);
         if let Some(failure) = fence.or(conflict.then_some(Failure::OffsetOutOfRange)) {
             self.refuse(wanted, failure);

@@ -8,7 +8,7 @@ use crate::{
     batch::Header,
     io::Env,
     log::Log,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::{
         context::Context,
         failure::Failure,
@@ -98,7 +98,7 @@ impl<E: Env> Mirroring<E> {
             // The application would otherwise send a stored record to the new cluster again.
             Some(MirrorState::Fenced) => header.is_transactional() || !log.is_duplicate(header),
             Some(MirrorState::Copying | MirrorState::Sealed) => {
-                !is_planted(AnyBug::ProduceToMirror) || self.has_open_copied_transaction(log)
+                !is_planted(Bug::ProduceToMirror) || self.has_open_copied_transaction(log)
             }
         };
         // All clients retry this error, and know that the batch was not stored.
@@ -107,8 +107,7 @@ impl<E: Env> Mirroring<E> {
 
     fn has_open_copied_transaction(&self, log: &Log<E>) -> bool {
         let is_open_below = |end| log.first_open_transaction().is_some_and(|it| it < end);
-        self.cut_over_offset().is_some_and(is_open_below)
-            && !is_planted(AnyBug::OpenWithTransaction)
+        self.cut_over_offset().is_some_and(is_open_below) && !is_planted(Bug::OpenWithTransaction)
     }
 
     /// Whether a marker may take an offset. Otherwise it is only acknowledged. In a copy, all open
@@ -140,7 +139,7 @@ impl<E: Env> Mirroring<E> {
         let mirror = image.mirror(self.id.topic).filter(|it| it.first_epoch == first_epoch);
         match mirror.map(|mirror| mirror.state) {
             Some(MirrorState::Copying) => Ok(epoch),
-            Some(MirrorState::Sealed) if is_planted(AnyBug::CopyAfterSeal) => Ok(epoch),
+            Some(MirrorState::Sealed) if is_planted(Bug::CopyAfterSeal) => Ok(epoch),
             _ => Err(Failure::FencedLeaderEpoch),
         }
     }
@@ -154,10 +153,10 @@ impl<E: Env> Mirroring<E> {
         log_end: Offset,
     ) -> Result<Header, Failure> {
         let epoch = self.check_writer(first_epoch, led_epoch)?;
-        if !is_planted(AnyBug::KeepSourceEpoch) {
+        if !is_planted(Bug::KeepSourceEpoch) {
             header.partition_leader_epoch = epoch;
         }
-        if is_planted(AnyBug::CopyAtAnyOffset) {
+        if is_planted(Bug::CopyAtAnyOffset) {
             header.base_offset = log_end;
         }
         (header.base_offset == log_end).then_some(header).ok_or(Failure::OffsetOutOfRange)

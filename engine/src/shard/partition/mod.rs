@@ -53,7 +53,7 @@ use crate::{
     group::OFFSETS_TOPIC,
     io::Env,
     log::{AppendError, Appended, Log, LogOffsets},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::{context::Context, failure::Failure, values::produce::Produced},
     txn::TRANSACTION_STATE_TOPIC,
     types::{LeaderEpoch, Offset, RecentWork, TopicPartition, Work},
@@ -278,7 +278,7 @@ impl<E: Env> Partition<E> {
         now_ms: i64,
         reply: ProduceReply,
     ) {
-        let acks = if is_planted(AnyBug::AcknowledgeUncommittedCopy) { 0 } else { -1 };
+        let acks = if is_planted(Bug::AcknowledgeUncommittedCopy) { 0 } else { -1 };
         let purpose = Some(Box::new(Purpose::Mirrored(first_epoch)));
         self.enqueue(Wanted { batch, acks, now_ms, reply, purpose });
     }

@@ -8,7 +8,7 @@ use crate::{
     error::Kind,
     io::{Env, buf::Chain},
     log::{AbortedIndex, ColdRead, Read},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     replica::Leader,
     shard::{
         failure::Failure,
@@ -180,7 +180,7 @@ impl<E: Env> Partition<E> {
     /// Offset up to which a reader of this kind may read.
     fn readable_end(&self, read: &ReadSpec) -> Offset {
         let offsets = self.log().offsets();
-        let is_isolated = read.read_committed && !is_planted(AnyBug::ReadPastStableOffset);
+        let is_isolated = read.read_committed && !is_planted(Bug::ReadPastStableOffset);
         if is_isolated { offsets.last_stable_offset() } else { offsets.high_watermark() }
     }
 

@@ -6,7 +6,7 @@ use super::{Partition, Wanted, reply::ProduceReply};
 use crate::{
     io::{Env, link::Link},
     log::LogOffsets,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     replica::Leader,
     shard::failure::Failure,
     types::{Impairment, LeaderEpoch, NodeId, Offset},
@@ -80,7 +80,7 @@ impl<E: Env> Partition<E> {
                 self.listeners.end_leadership();
                 self.notify_watchers();
             }
-            Role::Follower(_) if is_planted(AnyBug::FollowOldLeader) => {}
+            Role::Follower(_) if is_planted(Bug::FollowOldLeader) => {}
             Role::Follower(subscription) => {
                 subscription.end();
                 self.notify_watchers();

@@ -77,6 +77,7 @@ pub(in crate::shard) fn of_topic(config: &TopicConfig, producer_id_expiration_ms
     Settings {
         segment_bytes: config.segment_bytes,
         segment_ms: or(Some(config.segment_ms.min(lag_ms)), i64::MAX),
+        segment_jitter_ms: config.segment_jitter_ms,
         segment_index_bytes: config.segment_index_bytes,
         index_interval_bytes: config.index_interval_bytes,
         retention_ms: if config.cleanup_policy.delete { or(config.retention_ms, -1) } else { -1 },

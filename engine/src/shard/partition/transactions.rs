@@ -11,7 +11,7 @@ use crate::{
     batch::{Accepted, EndMarker, Header},
     io::Env,
     limits::TRANSACTION_MEMORY_MS,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::{
         failure::Failure,
         values::produce::{Claim, Permit},
@@ -192,7 +192,7 @@ impl<E: Env> Partition<E> {
         let has_gap = claim.as_ref().is_some_and(|claim| self.skips_first_batch(&header, claim));
         let failure = match (self.may_write(producer), claim) {
             (Err(failure), _) => failure,
-            (_, Some(claim)) if is_planted(AnyBug::SkipVerification) && !claim.adds_partition => {
+            (_, Some(claim)) if is_planted(Bug::SkipVerification) && !claim.adds_partition => {
                 return self.append_to_log(wanted);
             }
             (Ok(may_write), Some(claim)) if waits || !may_write => {

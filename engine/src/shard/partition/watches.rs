@@ -12,7 +12,7 @@ use std::{
 use super::Partition;
 use crate::{
     io::{Env, buf::Chain},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::{
         messaging::{frame::Header, wake_up::Changes},
         sync::signal::Signal,
@@ -84,11 +84,10 @@ impl Watches {
         self.visits.get()
     }
 
-    /// Marks the partition as changed, and returns the token that must be woken. A program on the
-    /// released queues watches without being admitted, and is woken under its watch's own ID.
+    /// Marks the partition as changed, and returns the token that must be woken.
     fn mark(&self, shard: ShardId, watch: u64, wakes: bool) -> Option<u64> {
         let (token, consumers) = (watch >> SLOT_BITS, self.consumers.borrow());
-        let Some(changes) = consumers.get(&(shard, token)) else { return wakes.then_some(watch) };
+        let changes = consumers.get(&(shard, token))?;
         changes.mark(usize::try_from(watch % (1 << SLOT_BITS)).expect("it has few bits"));
         (wakes && changes.state().notify().is_some()).then_some(token)
     }
@@ -106,7 +105,7 @@ impl<E: Env> Partition<E> {
     /// read, so that no change between the two is missed.
     pub(in crate::shard) fn visit(&self, shard: ShardId, watch: u64) {
         self.table.watches().count_visit();
-        if watch != 0 && !is_planted(AnyBug::SkipWatchRenewal) {
+        if watch != 0 && !is_planted(Bug::SkipWatchRenewal) {
             self.watchers.borrow_mut().insert((shard, watch));
         }
     }
@@ -129,7 +128,7 @@ impl<E: Env> Partition<E> {
             let Some(token) = self.table.watches().mark(shard, watch, true) else { continue };
             if shard == self.context().id() {
                 self.table.watches().wake(token);
-            } else if !is_planted(AnyBug::MarkWithoutWaking) {
+            } else if !is_planted(Bug::MarkWithoutWaking) {
                 self.context().postbox().post(shard, &Header::Moved { watch: token }, Chain::new());
             }
         }

@@ -18,7 +18,7 @@ use crate::{
     log::{Interruption, LossMarker},
     meta::{Image, NO_LEADER, PartitionState, Topic},
     peer::control::{LOG_REPORT_LEVEL, PartitionAction, ReportedLog},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::{
         context::Context,
         partition::{Partition, events::FaultKind, table::Table},
@@ -200,7 +200,7 @@ impl<E: Env> Faults<E> {
     /// Refuses to create the directory of a replica that the controller takes for complete.
     pub(in crate::shard) fn refuse_missing(&self, name: &str, id: TopicPartition) -> Result<()> {
         let kind = self.expected.borrow().get(&id).copied();
-        let Some(kind) = kind.filter(|_| !is_planted(AnyBug::TrustMissingReplica)) else {
+        let Some(kind) = kind.filter(|_| !is_planted(Bug::TrustMissingReplica)) else {
             return Ok(());
         };
         self.raise(id, kind);

@@ -13,7 +13,7 @@ use crate::{
     limits::{SMALL_BACKLOG_BYTES, THROTTLE_BURST_MS},
     log::{ColdRead, LogOffsets, Read},
     peer::replication::ToFollower,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::partition::{Partition, role::Outflow},
     types::{NodeId, Offset},
 };
@@ -192,7 +192,7 @@ impl<E: Env> Feed<E> {
     /// not count, because each follower also applies its own. A tiered follower has none.
     fn start_to_adopt(&self, partition: &Partition<E>) -> Offset {
         let log = partition.log();
-        if partition.tier().remote_records().is_some() || is_planted(AnyBug::ExpireByOwnView) {
+        if partition.tier().remote_records().is_some() || is_planted(Bug::ExpireByOwnView) {
             return log.offsets().log_start();
         }
         log.requested_start()

@@ -16,7 +16,7 @@ use crate::{
     io::Env,
     meta::{Image, PartitionState},
     peer::replication::IN_SYNC_SINCE_LEVEL,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::partition::Partition,
     types::{LeaderEpoch, NodeId, Offset, TopicPartition},
 };
@@ -113,7 +113,7 @@ impl Proofs {
     }
 
     fn decide(&self, id: TopicPartition, is_proven: bool) {
-        if is_proven || is_planted(AnyBug::TruncateWithoutProof) {
+        if is_proven || is_planted(Bug::TruncateWithoutProof) {
             self.unproven.borrow_mut().remove(&id);
         } else {
             self.unproven.borrow_mut().insert(id);
@@ -128,5 +128,5 @@ impl Proofs {
 
 /// The planted bug leaves a leader its old subscription, and the simulator must see the result.
 fn follows<E: Env>(partition: &Partition<E>) -> bool {
-    !partition.leads() || is_planted(AnyBug::FollowOldLeader)
+    !partition.leads() || is_planted(Bug::FollowOldLeader)
 }

@@ -25,7 +25,7 @@ use crate::{
     limits::{FULL_FOLLOWER_POLL, IMPAIRMENT_REPORT_NS},
     log::AppendError,
     peer::replication::{Subscribe, ToFollower, ToLeader},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     replica,
     shard::{
         Shard,
@@ -239,7 +239,7 @@ impl<E: Env> Subscription<E> {
                         partition.resign();
                     }
                 }
-                if is_planted(AnyBug::FollowOldLeader) {
+                if is_planted(Bug::FollowOldLeader) {
                     self.request_turn();
                 }
             }
@@ -268,7 +268,7 @@ impl<E: Env> Subscription<E> {
 
     fn restart(&self, shard: &Shard<E>, partition: &Partition<E>, start: Offset) {
         let replicator = shard.replicator();
-        let follows = !partition.leads() || is_planted(AnyBug::FollowOldLeader);
+        let follows = !partition.leads() || is_planted(Bug::FollowOldLeader);
         assert!(follows, "only a follower discards its log");
         replicator.proofs.judge_log(&replicator.image(), partition, start, self.leader_since.get());
         shard.replicator().repairs.schedule(partition, RepairKind::Restart(start), shard);

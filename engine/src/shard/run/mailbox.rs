@@ -8,25 +8,24 @@ use crate::{
         Shard,
         messaging::{
             frame::{Header, partition_of},
-            message::ShardMessage,
+            message::Message,
         },
-        partition::{Partition, reply::ProduceReply},
+        partition::reply::ProduceReply,
         requests::Stop,
-        values::fetched::ReadMode,
     },
     types::ShardId,
 };
 
 impl<E: Env> Shard<E> {
     /// Takes messages in order for as long as the shard lives.
-    pub(super) async fn run_mailbox(self, mesh: Mesh<ShardMessage>) {
+    pub(super) async fn run_mailbox(self, mesh: Mesh<Message>) {
         let mut taken_bytes = 0;
         loop {
             let message = mesh.recv().await;
             taken_bytes += match &message {
-                ShardMessage::Data { payload, .. } => payload.len(),
-                ShardMessage::Claimed { batch, .. } => batch.batch.payload.len(),
-                ShardMessage::Frames { frames, .. } => {
+                Message::Data { payload, .. } => payload.len(),
+                Message::Claimed { batch, .. } => batch.batch.payload.len(),
+                Message::Frames { frames, .. } => {
                     frames.iter().map(|it| it.1.len().max(MAILBOX_FRAME_BYTES_MIN)).sum()
                 }
                 _ => 0,
@@ -39,37 +38,32 @@ impl<E: Env> Shard<E> {
         }
     }
 
-    pub(crate) fn take_message(&self, message: ShardMessage) {
+    fn take_message(&self, message: Message) {
         match message {
-            ShardMessage::Data { from, frame, payload } => {
+            Message::Data { from, frame, payload } => {
                 let header = frame.decode().expect("frames are made in this process");
                 self.take_frame(from, header, payload);
             }
-            ShardMessage::Frames { from, frames } => {
+            Message::Frames { from, frames } => {
                 for (frame, payload) in frames {
                     let header = frame.decode().expect("frames are made in this process");
                     self.take_frame(from, header, payload);
                 }
             }
-            ShardMessage::StrictRead { from, token, partition, read, watch } => {
-                self.answer_read(from, token, partition, read, ReadMode::Strict, watch);
-            }
-            ShardMessage::Image(image) => self.receive_image(image),
-            ShardMessage::Follower(socket) => self.accept_follower(socket),
-            ShardMessage::Connection(arrival) => self.inner.connections.add(arrival),
-            ShardMessage::Claimed { from, token, batch } => {
+            Message::Image(image) => self.receive_image(image),
+            Message::Follower(socket) => self.accept_follower(socket),
+            Message::Connection(arrival) => self.inner.connections.add(arrival),
+            Message::Claimed { from, token, batch } => {
                 self.take_claimed(*batch, ProduceReply::Remote(from, token));
             }
-            ShardMessage::Request { from, token, request } => {
-                self.take_request(from, token, request)
-            }
-            ShardMessage::Response { token, response } => self.take_response(token, response),
-            ShardMessage::Usage(used) => self.learn_usage(&used),
-            ShardMessage::Stop => self.begin_stop(),
+            Message::Request { from, token, request } => self.take_request(from, token, request),
+            Message::Response { token, response } => self.take_response(token, response),
+            Message::Usage(used) => self.learn_usage(&used),
+            Message::Stop => self.begin_stop(),
         }
     }
 
-    pub(crate) fn take_frame(&self, from: ShardId, header: Header, payload: Chain) {
+    fn take_frame(&self, from: ShardId, header: Header, payload: Chain) {
         assert_ne!(from, self.id(), "a shard sends no data to itself");
         match header {
             Header::Produce { token, partition, acks, now_ms, batch } => {
@@ -78,19 +72,11 @@ impl<E: Env> Shard<E> {
                 self.take_batch(partition_of(partition), batch, acks, now_ms, reply);
             }
             Header::Produced { token, result } => self.produced(token, result),
-            Header::Read { token, partition, read, counts, watch } => {
-                let mode = if counts { ReadMode::Count } else { ReadMode::AtLeastOne };
+            Header::Read { token, partition, read, mode, watch } => {
                 self.answer_read(from, token, partition_of(partition), read, mode, watch);
             }
             Header::ReadDone { token, result } => self.read_done(token, result, payload),
             Header::Moved { watch } => self.inner.partitions.watches().wake(watch),
-            Header::Unwatch { watch, partition } => {
-                if let Some(found) = self.find(partition_of(partition)) {
-                    Partition::unwatch(&found, from, watch);
-                }
-            }
-            // No shard sends these. A call is served only on the queues of the released `Message`.
-            Header::Call { .. } | Header::CallDone { .. } => {}
             Header::Drained { shard } => self.other_drained(ShardId(shard)),
             Header::Retired { shard, version } => self.other_retired(ShardId(shard), version),
             Header::Applied { shard, version } => self.other_applied(ShardId(shard), version),

@@ -17,7 +17,7 @@ use crate::{
         directories::{Directories, leftovers::Leftovers, set_aside::releaser::Releaser},
         groups,
         lifecycle::{images::Applied, moving::Moves},
-        messaging::{message::ShardMessage, outlet::Outlet, postbox::Postbox},
+        messaging::{message::Message, postbox::Postbox},
         partition::{table::Table, unopened::Unopened},
         quotas::Accounts,
         replication::{Loss, Replication, Replicator, Vitals},
@@ -32,24 +32,12 @@ impl<E: Env> Shard<E> {
     ///
     /// A cluster member gives `replication`. Its image must show this incarnation's registration,
     /// so that it is not older than anything on disk.
-    pub async fn start_with(
+    pub async fn start(
         setup: ShardSetup<E>,
-        mesh: Mesh<ShardMessage>,
+        mesh: Mesh<Message>,
         replication: Option<Replication>,
     ) -> Self {
-        let shard = Self::without_mailbox(setup, Outlet::Mesh(mesh.clone()), replication).await;
-        shard.env().spawn(shard.clone().run_mailbox(mesh));
-        shard.env().spawn(shard.postbox().clone().send_results());
-        shard
-    }
-
-    /// As [`Shard::start_with`], but the caller delivers the messages.
-    pub(crate) async fn without_mailbox(
-        setup: ShardSetup<E>,
-        outlet: Outlet,
-        replication: Option<Replication>,
-    ) -> Self {
-        let shard = Self::without_partitions(setup, outlet);
+        let shard = Self::without_partitions(setup, mesh.clone());
         shard.log_directories().iter().for_each(|it| it.volume.keep_headroom());
         match replication {
             Some(replication) => Box::pin(shard.open_replicated(replication)).await,
@@ -62,6 +50,8 @@ impl<E: Env> Shard<E> {
         for directory in shard.log_directories() {
             directory.volume.wait_for_journals().await;
         }
+        shard.env().spawn(shard.clone().run_mailbox(mesh));
+        shard.env().spawn(shard.postbox().clone().send_results());
         shard
     }
 
@@ -93,10 +83,10 @@ impl<E: Env> Shard<E> {
         self.env().spawn_background(Box::pin(releaser.run()));
     }
 
-    /// As [`Shard::start_with`] in a world without other shards, which has no messages to take.
+    /// As [`Shard::start`] in a world without other shards, which has no messages to take.
     #[cfg(test)]
     pub(crate) async fn start_alone(setup: ShardSetup<E>) -> Self {
-        let shard = Self::without_partitions(setup, Outlet::Mesh(crate::io::fake::lone_mesh()));
+        let shard = Self::without_partitions(setup, crate::io::fake::lone_mesh());
         shard.end_with_its_tasks();
         shard.open_partitions().await;
         shard
@@ -134,7 +124,7 @@ impl<E: Env> Shard<E> {
     }
 
     /// A shard that serves nothing yet and does nothing by itself.
-    pub(in crate::shard) fn without_partitions(setup: ShardSetup<E>, outlet: Outlet) -> Self {
+    pub(in crate::shard) fn without_partitions(setup: ShardSetup<E>, mesh: Mesh<Message>) -> Self {
         let ShardSetup { id, count, env, pool, directories, absent, image, .. } = setup;
         assert!(id.0 < count, "a shard is one of those there are");
         let limits = image.config().state_limits(setup.memory_bytes, count);
@@ -142,7 +132,7 @@ impl<E: Env> Shard<E> {
             directory.volume.set_producer_state_limit(limits.producer_state_bytes);
         }
         let groups = groups::Coordinators::new(setup.groups, limits);
-        let postbox = Postbox::new(id, count, env.clone(), outlet);
+        let postbox = Postbox::new(id, count, env.clone(), mesh);
         let context = Context::new(id, env, pool, postbox, directories, absent, own_copy(&image));
         let context = Rc::new(context.sharing(setup.rates, setup.disk_use));
         let partitions = Table::new(context.clone());

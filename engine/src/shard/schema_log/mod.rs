@@ -13,7 +13,7 @@ use crate::{
     io::{Env, race},
     limits::{SCHEMA_BATCH_BYTES_MAX, SCHEMA_CALL_TIMEOUT},
     meta::{SCHEMAS_TOPIC, Topic},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::{
         Shard,
         failure::Failure,
@@ -93,7 +93,7 @@ impl<E: Env> SchemaLog<E> {
     /// Commits a record that changes nothing. A read that follows sees every change that was
     /// acknowledged before, even if this node knows only a leader that has been replaced.
     pub async fn barrier(&self, topic: TopicId) -> Result<(), Failure> {
-        if is_planted(AnyBug::TrustSchemaLeader) {
+        if is_planted(Bug::TrustSchemaLeader) {
             return Ok(());
         }
         self.call(first_partition(topic), Ask::Barrier).await.map(drop)

@@ -49,9 +49,8 @@ const TABLE: &[(Effect, &str)] = &[
         "cleanup.policy=compact delete.retention.ms=7 file.delete.delay.ms=7 flush.messages=7
          flush.ms=7 index.interval.bytes=7 max.compaction.lag.ms=7 min.cleanable.dirty.ratio=0.7
          min.compaction.lag.ms=7 producer.id.expiration.ms=7 retention.bytes=7 retention.ms=7
-         segment.bytes=7000000 segment.index.bytes=700 segment.ms=7",
+         segment.bytes=7000000 segment.index.bytes=700 segment.jitter.ms=7 segment.ms=7",
     ),
-    (Reaches(|shard, _| log_of(shard).roll_jitter_ms().to_string()), "segment.jitter.ms=7"),
     (
         Reaches(topic_settings),
         "compression.gzip.level=7 compression.type=lz4 compression.zstd.level=7

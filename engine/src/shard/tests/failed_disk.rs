@@ -15,7 +15,7 @@ const TOPICS: [(&str, TopicId); 2] = [("orders", ORDERS), ("notes", NOTES)];
 const DATA: &str = "/data";
 
 /// Runs `main` with the queues of a process of one shard, whose world it makes itself.
-fn with_mesh(main: impl Fn(Mesh<ShardMessage>) + Send + Sync + 'static) {
+fn with_mesh(main: impl Fn(Mesh<Message>) + Send + Sync + 'static) {
     let main = Arc::new(main);
     let shards = run_shards(&RuntimeOptions::for_tests(1), move |context| {
         let main = main.clone();
@@ -27,7 +27,7 @@ fn with_mesh(main: impl Fn(Mesh<ShardMessage>) + Send + Sync + 'static) {
 /// A shard with `topics` on the disk of `sim`.
 fn start_on(
     sim: &Sim,
-    mesh: Mesh<ShardMessage>,
+    mesh: Mesh<Message>,
     health: &DiskHealth,
     topics: &[(&str, TopicId)],
 ) -> Shard<FakeEnv> {
@@ -48,7 +48,7 @@ fn start_on(
         disk_use: Default::default(),
         memory_bytes: 0,
     };
-    sim.block_on(Shard::start_with(setup, mesh, None))
+    sim.block_on(Shard::start(setup, mesh, None))
 }
 
 fn fresh() -> Sim {

@@ -36,7 +36,7 @@ impl Node {
                 ShardSetup::new(ShardId(id), count, env.clone(), pool, vec![disk], image);
             setup.rates = rates.clone();
             env.spawn(async move {
-                let shard = Box::pin(Shard::start_with(setup, mesh, None)).await;
+                let shard = Box::pin(Shard::start(setup, mesh, None)).await;
                 shard.end_with_its_tasks();
                 slot.fulfil(shard);
             });

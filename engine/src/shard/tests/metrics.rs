@@ -1,4 +1,4 @@
-//! What the page of metrics says of a disk that is slow, hangs or fails.
+//! What the metrics say of a disk that is slow, hangs or fails.
 
 use super::{
     shortage::{ORDERS, World, batch, partition_of, produce},
@@ -6,23 +6,23 @@ use super::{
 };
 use crate::{
     io::{Spawn, fake::FaultPoint},
-    metrics::page_at,
+    metrics::DISK_METRICS,
 };
 
 /// The value of the one series of `millrace_disk_<name>`, to a tenth.
 fn value(world: &World, name: &str) -> f64 {
-    let page = page_at(&world.shard.disk_metrics(), world.sim.env().monotonic_ns());
-    let start = format!("millrace_disk_{name}{{log_dir=\"/data\"");
-    let line = page.lines().find(|line| line.starts_with(&start)).expect("it is on the page");
-    let value = line.rsplit(' ').next().and_then(|text| text.parse::<f64>().ok());
-    (value.expect("a number") * 10.0).round() / 10.0
+    let name = format!("millrace_disk_{name}");
+    let metric = DISK_METRICS.iter().find(|it| it.name == name).expect("there is such a metric");
+    let value = world.shard.disk_metrics()[0].value_at(metric, world.sim.env().monotonic_ns());
+    (value * 10.0).round() / 10.0
 }
 
 fn values(world: &World) -> [f64; 6] {
     let counters = ["flushes_total", "flush_seconds_total", "flushes_over_budget_total"];
     let [flushes, seconds, over] = counters.map(|name| value(world, name));
-    let gauges = ["flush_in_flight_seconds", "unanswered_seconds", "failed"];
-    let [in_flight, unanswered, failed] = gauges.map(|name| value(world, name));
+    let gauges = ["flush_in_flight_seconds", "unanswered_seconds"];
+    let [in_flight, unanswered] = gauges.map(|name| value(world, name));
+    let failed = f64::from(u8::from(world.shard.disk_metrics()[0].has_failed()));
     [flushes, seconds, over, in_flight, unanswered, failed]
 }
 

@@ -112,7 +112,7 @@ fn shard_in(sim: &Sim) -> Shard<FakeEnv> {
         disk_use: Default::default(),
         memory_bytes: 0,
     };
-    let shard = Shard::without_partitions(setup, Outlet::Mesh(lone_mesh()));
+    let shard = Shard::without_partitions(setup, lone_mesh());
     shard.end_with_its_tasks();
     shard
 }

@@ -13,7 +13,7 @@ use crate::{
         TIER_DEPUTY_INTERVALS, TIER_GUARD_INTERVALS, TIER_RESPONSE_INTERVALS, TIER_STARTUP_RACES,
     },
     meta::TierChange,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::partition::remote::shared::{Access, Task},
     tier::{self, Age, Backup, Liveness, Presence, Root},
     types::{TierId, TierProblem},
@@ -165,7 +165,7 @@ impl<'a, E: Env> Guard<'a, E> {
         age.check(&worker.image())?;
         self.check_verdict().await?;
         let is_foreign = presence.place != worker.place() && presence.liveness != Liveness::Stopped;
-        if is_foreign && !is_planted(AnyBug::TrustCopiedDisk) {
+        if is_foreign && !is_planted(Bug::TrustCopiedDisk) {
             let pause = async || worker.env().sleep(worker.interval()).await;
             let text = format!(
                 "another process runs as node {} of this cluster, so one of the two was started \

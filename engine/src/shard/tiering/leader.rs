@@ -12,7 +12,7 @@ use super::{
 use crate::{
     error::{Error, Kind, Result},
     io::{Env, bucket::Version, race},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::partition::{
         Partition,
         remote::{Remote, Standing, shared::Access},
@@ -38,7 +38,7 @@ pub(super) async fn run<E: Env>(worker: Rc<Worker<E>>, id: TopicPartition, remot
         download: Cell::new(None),
     });
     if let Some(gated) = leader.partition().filter(|it| it.tier().gate().is_closed()) {
-        let is_trusted = is_planted(AnyBug::ServeUncheckedLog) && !gated.is_replicated();
+        let is_trusted = is_planted(Bug::ServeUncheckedLog) && !gated.is_replicated();
         if is_trusted || Box::pin(agreement::is_noted(&leader.worker, &gated)).await {
             leader.worker.host().forget_lost_offsets(&gated).await;
             if leader.partition().is_some() {
@@ -236,7 +236,7 @@ impl<E: Env> Leader<E> {
         if local <= end
             || !is_used
             || self.remote.tier().is_backup
-            || is_planted(AnyBug::TrustOlderManifest)
+            || is_planted(Bug::TrustOlderManifest)
         {
             return Ok(());
         }

@@ -15,7 +15,7 @@ use crate::{
     io::{Env, buf::Chain},
     limits::{READ_CHUNK_BYTES, TIER_PART_BLOCKS, TIER_PARTS_PER_RANGE, TIER_PARTS_PER_UPLOAD},
     log::{AbortedIndex, Log, ProducerSnapshot},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::{
         partition::Partition,
         sync::{join::Join, permits::Permit},
@@ -38,13 +38,13 @@ pub(super) struct Uploader {
 /// The end of what may be uploaded (rule 1).
 fn stable_end<E: Env>(log: &Log<E>) -> Offset {
     let offsets = log.offsets();
-    let is_unchecked = is_planted(AnyBug::UploadUnstableRecords);
+    let is_unchecked = is_planted(Bug::UploadUnstableRecords);
     if is_unchecked { offsets.ack_end() } else { offsets.last_stable_offset() }
 }
 
 /// Whether compaction may have removed a tombstone that the bucket has not had.
 fn has_overtaken<E: Env>(log: &Log<E>, manifest: &Manifest) -> bool {
-    log.compacted_end() > manifest.end() && !is_planted(AnyBug::UploadAfterCompaction)
+    log.compacted_end() > manifest.end() && !is_planted(Bug::UploadAfterCompaction)
 }
 
 /// Whether the bucket still has records that compaction has removed, although the topic bounds how

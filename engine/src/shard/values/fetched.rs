@@ -8,8 +8,8 @@ use crate::{
 };
 
 /// How a read treats its size limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::shard) enum ReadMode {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum ReadMode {
     /// It returns the first batch whatever its size.
     AtLeastOne,
     /// It withholds a first batch that exceeds the limit, and does not read it from disk.

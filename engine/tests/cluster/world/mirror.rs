@@ -95,7 +95,7 @@ impl World {
             let at = self.random.below(self.machines.len());
             if let Some(node) = self.machines[at].process().and_then(|it| it.control()) {
                 let changes = vec![(TOPIC.to_owned(), change.clone())];
-                node.submit(Submission::of_mirrors(changes, None, Box::new(drop)));
+                node.submit(Submission::new(Command::ChangeMirrors(changes), None, Box::new(drop)));
             }
             self.run_at_most(ATTEMPT_MS, is_done)?;
             if is_done(self) {

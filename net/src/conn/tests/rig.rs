@@ -21,7 +21,7 @@ use millrace_engine::{
     meta::{Command, Image, MetaHandle, NewTopic, writer},
     shard::{
         LogDirectory, Shard, ShardSetup,
-        message::{Arrival, ShardMessage},
+        message::{Arrival, Message},
     },
     types::{NodeId, ShardId},
 };
@@ -76,24 +76,24 @@ fn with_topics(config: Arc<BrokerConfig>) -> Start {
     let newest = Arc::new(Mutex::new(None));
     let place = newest.clone();
     let publish = Box::new(move |image| *place.lock().expect("no panic") = Some(image));
-    let (meta, _) = writer::start(config.clone(), &DiskHealth::new(), publish).expect("starts");
+    let (meta, _) = writer::start(config.clone(), &DiskHealth::new(), publish, 1).expect("starts");
     let packed = [("compression.type".to_owned(), Some("gzip".to_owned()))];
     for (name, configs) in [("orders", &[][..]), ("packed", &packed)] {
         let configs = configs.iter().cloned().collect();
         let topic = NewTopic { partitions: 1, configs, ..NewTopic::with_defaults(name) };
-        meta.call(Command::CreateTopic(topic)).expect("made");
+        meta.execute(Command::CreateTopic(topic)).expect("made");
     }
     let image = newest.lock().expect("no panic").take().expect("published");
     Start { config, meta, image }
 }
 
-async fn broker(context: ShardContext<ShardMessage>, start: Start) -> Broker {
+async fn broker(context: ShardContext<Message>, start: Start) -> Broker {
     let path = start.config.log_dirs[0].clone();
     let disk = RealDisk::open(&path).await.expect("opens");
     let directory = LogDirectory::new(&context.env, &context.pool, path, disk, DiskHealth::new());
     let setup =
         ShardSetup::new(context.id, 1, context.env, context.pool, vec![directory], start.image);
-    let shard = Shard::start_with(setup, context.mesh, None).await;
+    let shard = Shard::start(setup, context.mesh, None).await;
     let settings = Settings {
         frame_cap_bytes: FRAME_CAP_BYTES,
         idle_timeout: Duration::from_secs(600),

@@ -8,7 +8,7 @@ use millrace_engine::{
         Acl, Entry, Filter, Operation, PatternFilter, PatternType, PermissionType, ResourceType,
         check_host,
     },
-    meta::{MetaCommand, Outcome},
+    meta::{Command, Outcome},
 };
 
 use crate::{
@@ -95,7 +95,7 @@ async fn submit_valid<I, T>(
     broker: &Broker,
     items: &[I],
     parse: fn(&I) -> Result<T, Refused>,
-    command: fn(Vec<T>) -> MetaCommand,
+    command: fn(Vec<T>) -> Command,
 ) -> (Vec<Result<(), Refused>>, Option<Outcome>) {
     if let Err(refused) = require_authorizer(broker) {
         return (vec![Err(refused); items.len()], None);
@@ -117,8 +117,7 @@ pub(in crate::handler) async fn create_acls(
     _version: i16,
     request: CreateAclsRequest,
 ) -> CreateAclsResponse {
-    let (results, _) =
-        submit_valid(broker, &request.creations, acl_of, MetaCommand::CreateAcls).await;
+    let (results, _) = submit_valid(broker, &request.creations, acl_of, Command::CreateAcls).await;
     let results = results.into_iter().map(|result| match result {
         Ok(()) => AclCreationResult::default(),
         Err((error, text)) => {
@@ -135,7 +134,7 @@ pub(in crate::handler) async fn delete_acls(
     request: DeleteAclsRequest,
 ) -> DeleteAclsResponse {
     let (results, outcome) =
-        submit_valid(broker, &request.filters, filter_of, MetaCommand::DeleteAcls).await;
+        submit_valid(broker, &request.filters, filter_of, Command::DeleteAcls).await;
     let mut matches = match outcome {
         Some(Outcome::AclsDeleted(matches)) => matches.into_iter(),
         _ => Vec::new().into_iter(),

@@ -4,7 +4,7 @@
 use millrace_engine::{
     acl::{self, Resource},
     config::{Change, MetricsSubscription, NodeStates, Operation, Overrides},
-    meta::{ConfigResource, MetaCommand},
+    meta::{Command, ConfigResource},
     types::lean::LeanCollect,
 };
 
@@ -57,7 +57,7 @@ async fn replace(
         // The authorizer has found the lists unchanged, but the controller may have newer ones.
         overrides.retain(|name, _| !NodeStates::is_setting(name));
     }
-    submit_change(broker, MetaCommand::ReplaceConfig { resource, overrides, validate_only }).await
+    submit_change(broker, Command::ReplaceConfig { resource, overrides, validate_only }).await
 }
 
 /// The settings that the resource is to have.

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use millrace_engine::{
     io::Spawn,
     limits::QUOTA_ALTERATIONS_MAX,
-    meta::MetaCommand,
+    meta::Command,
     quota::{Alteration, Entity, Filter, Key, Match, Name, Values},
 };
 
@@ -220,7 +220,7 @@ async fn carry_out(
     while asked.peek().is_some() {
         let some = asked.by_ref().take(QUOTA_ALTERATIONS_MAX);
         let (places, alterations): (Vec<_>, Vec<_>) = some.unzip();
-        let command = MetaCommand::AlterQuotas { alterations, validate_only };
+        let command = Command::AlterQuotas { alterations, validate_only };
         let Err(refusal) = submit(broker, command).await else { continue };
         for at in places {
             refuse(&mut answers[at], code_of_refusal(&refusal), refusal.to_string());

@@ -3,7 +3,7 @@
 use millrace_engine::{
     config::{Entry, TopicConfig},
     io::Spawn,
-    meta::{MetaCommand, NewTopic, Outcome},
+    meta::{Command, NewTopic, Outcome},
     types::lean::LeanCollect,
 };
 
@@ -90,7 +90,7 @@ pub(super) async fn create(
         .map(|config| (config.name.to_string(), config.value.as_ref().map(ToString::to_string)));
     // What is wrong with it comes before a quota.
     let is_spent = quota.mutations.is_spent(broker);
-    let command = MetaCommand::CreateTopic(NewTopic {
+    let command = Command::CreateTopic(NewTopic {
         name: topic.name.to_string(),
         partitions: topic.num_partitions,
         replication_factor: topic.replication_factor,
@@ -225,7 +225,7 @@ async fn grow(
         all.iter().map(|one| one.broker_ids.iter().map(host).collect::<Vec<_>>()).collect()
     });
     let is_spent = quota.mutations.is_spent(broker);
-    let command = MetaCommand::CreatePartitions {
+    let command = Command::CreatePartitions {
         topic: topic.name.to_string(),
         count: topic.count,
         assignments,

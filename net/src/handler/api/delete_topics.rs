@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use millrace_engine::{
-    meta::{Image, MetaCommand, Outcome, TopicRef},
+    meta::{Command, Image, Outcome, TopicRef},
     types::TopicId,
 };
 
@@ -151,7 +151,7 @@ async fn delete(
         (result.error_code, result.error_message) = (error.code(), Some(text.into()));
         return result;
     }
-    match submit_within(broker, MetaCommand::DeleteTopic(topic), deadline).await {
+    match submit_within(broker, Command::DeleteTopic(topic), deadline).await {
         Ok(Outcome::TopicDeleted(gone)) => quota.mutations.count(broker, gone.partitions.len()),
         Ok(_) => {}
         Err(refusal) => {

@@ -2,7 +2,7 @@
 
 use millrace_engine::{
     config::{Change, Operation},
-    meta::{ConfigResource, MetaCommand},
+    meta::{Command, ConfigResource},
 };
 
 use super::{
@@ -138,7 +138,7 @@ pub(in crate::handler) async fn alter_subscription(
     validate_only: bool,
 ) -> Result<(), Refused> {
     let name = name.to_owned();
-    submit_change(broker, MetaCommand::AlterSubscription { name, changes, validate_only }).await
+    submit_change(broker, Command::AlterSubscription { name, changes, validate_only }).await
 }
 
 async fn alter(
@@ -162,14 +162,14 @@ async fn alter(
         return broker_loggers::alter(&changes()?, validate_only);
     }
     let resource = resource_of(broker, resource.resource_type, name, configs)?;
-    submit_change(broker, MetaCommand::AlterConfig { resource, changes: changes()?, validate_only })
+    submit_change(broker, Command::AlterConfig { resource, changes: changes()?, validate_only })
         .await
 }
 
 /// Submits a change of settings, which has no outcome but that it was made.
 pub(in crate::handler) async fn submit_change(
     broker: &Broker,
-    command: MetaCommand,
+    command: Command,
 ) -> Result<(), Refused> {
     let made = submit(broker, command).await;
     made.map(drop).map_err(|refusal| (code_of_refusal(&refusal), refusal.to_string()))

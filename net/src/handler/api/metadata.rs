@@ -4,7 +4,7 @@ use std::{collections::HashSet, sync::Arc};
 
 use millrace_engine::{
     acl::Resource,
-    meta::{Image, MetaCommand, Outcome, PartitionState, Refusal, Topic, check_topic_name},
+    meta::{Command, Image, Outcome, PartitionState, Refusal, Topic, check_topic_name},
     shard::Handover,
     types::{NodeId, PartitionIndex, TopicId, TopicPartition, lean::LeanCollect},
 };
@@ -263,11 +263,8 @@ async fn create(
     image: &mut Arc<Image>,
     name: String,
 ) -> Result<Arc<Topic>, Missing> {
-    let command = MetaCommand::CreateTopic(new_topic(
-        &broker.config,
-        image.established_broker_count(),
-        &name,
-    ));
+    let command =
+        Command::CreateTopic(new_topic(&broker.config, image.established_broker_count(), &name));
     if command.needs_default_replicas() && broker.awaits_default_replicas() {
         return Err((Wanted::Name(name), ErrorCode::LeaderNotAvailable));
     }

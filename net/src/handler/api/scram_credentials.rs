@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_engine::meta::{
-    CredentialChange, DECOY_USER, Image, MetaCommand, Outcome, ScramMechanism,
+    Command, CredentialChange, DECOY_USER, Image, Outcome, ScramMechanism,
 };
 
 use crate::{
@@ -91,7 +91,7 @@ pub(in crate::handler) async fn alter(
     }
     let mut valid = Vec::from_iter(changes.values().flatten().cloned());
     valid.extend(scram::missing_decoys(&broker.image(), &valid));
-    let mut existed = match submit(broker, MetaCommand::AlterCredentials(valid)).await {
+    let mut existed = match submit(broker, Command::AlterCredentials(valid)).await {
         Ok(Outcome::CredentialsAltered(existed)) => Ok(existed.into_iter()),
         Ok(_) => Err((ErrorCode::UnknownServerError, StrBytes::default())),
         Err(refusal) => Err((code_of_refusal(&refusal), refusal.message().into())),
@@ -119,7 +119,7 @@ pub(crate) async fn store_decoy_secrets(broker: &Broker) {
     let decoys = scram::missing_decoys(&broker.image(), &[]);
     if !decoys.is_empty() {
         let deadline = Deadline::after(broker, DECOY_SECRET_WAIT_MS);
-        let _ = submit_within(broker, MetaCommand::AlterCredentials(decoys), deadline).await;
+        let _ = submit_within(broker, Command::AlterCredentials(decoys), deadline).await;
     }
 }
 

@@ -1,6 +1,6 @@
 //! UnregisterBroker (key 64): removes a decommissioned broker from the cluster (KIP-631).
 
-use millrace_engine::{meta::MetaCommand, types::NodeId};
+use millrace_engine::{meta::Command, types::NodeId};
 
 use crate::{
     handler::shared::{Broker, Peer, errors::code_of_refusal, filled, metadata_commands::submit},
@@ -23,7 +23,7 @@ pub(in crate::handler) async fn unregister_broker(
         let text = format!("Broker {id} is running and cannot be unregistered.");
         (ErrorCode::InvalidRequest, text)
     } else if broker.image().broker(NodeId(id)).is_some() {
-        match submit(broker, MetaCommand::UnregisterBroker(NodeId(id))).await {
+        match submit(broker, Command::UnregisterBroker(NodeId(id))).await {
             Ok(_) => return filled!(UnregisterBrokerResponse { error_message: None }),
             Err(refusal) => (code_of_refusal(&refusal), refusal.message().to_owned()),
         }

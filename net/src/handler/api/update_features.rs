@@ -1,7 +1,7 @@
 //! UpdateFeatures (key 57): changes the feature levels of the cluster (KIP-584, KIP-1022).
 
 use millrace_engine::meta::{
-    Feature, FeatureUpdate, MetaCommand, PROTOCOL_FEATURE, Refusal, UpgradeType,
+    Command, Feature, FeatureUpdate, PROTOCOL_FEATURE, Refusal, UpgradeType,
 };
 
 use crate::{
@@ -33,7 +33,7 @@ pub(in crate::handler) async fn update_features(
         upgrade_type: upgrade_type(update.upgrade_type),
     });
     let updates = updates.collect();
-    let command = MetaCommand::UpdateFeatures { updates, validate_only: request.validate_only };
+    let command = Command::UpdateFeatures { updates, validate_only: request.validate_only };
     if let Err(refusal) = submit_within(broker, command, deadline).await {
         return filled!(UpdateFeaturesResponse {
             error_code: code_of_refusal(&refusal).code(),

@@ -8,7 +8,7 @@ use millrace_engine::{
     config::{Change, Operation, REMOVED_VOTERS},
     io::Clock,
     limits::{COMMAND_TIMEOUT, HEARTBEAT_INTERVAL},
-    meta::{ConfigResource, MetaCommand},
+    meta::{Command, ConfigResource},
     types::NodeId,
 };
 
@@ -122,7 +122,7 @@ async fn remove(broker: &Broker, request: &RemoveRaftVoterRequest) -> Outcome {
 async fn change(broker: &Broker, operation: Operation, deadline: Deadline) -> Outcome {
     let changes = vec![Change { name: REMOVED_VOTERS.to_owned(), operation }];
     let resource = ConfigResource::Broker(None);
-    let command = MetaCommand::AlterConfig { resource, changes, validate_only: false };
+    let command = Command::AlterConfig { resource, changes, validate_only: false };
     let outcome = submit_within(broker, command, deadline).await;
     outcome.map(drop).map_err(|it| (code_of_refusal(&it), it.message().to_owned()))
 }

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use millrace_engine::{
     io::{Clock, Spawn},
-    meta::{MetaCommand, NewTopic},
+    meta::{Command, NewTopic},
 };
 
 use super::{
@@ -25,7 +25,7 @@ impl Broker {
         self.shard.env().spawn(async move {
             let deadline = Deadline::after(&broker, OFFSETS_TOPIC_WAIT_MS);
             // The writer of the letters warns if the topic stays missing.
-            let _ = submit_within(&broker, MetaCommand::CreateTopic(topic), deadline).await;
+            let _ = submit_within(&broker, Command::CreateTopic(topic), deadline).await;
             broker.shard.env().sleep(deadline.left(&broker)).await;
             broker.dead_letter_topics.borrow_mut().remove(&name);
         });

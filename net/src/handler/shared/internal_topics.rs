@@ -3,7 +3,7 @@
 use millrace_engine::{
     config::BrokerConfig,
     group::OFFSETS_TOPIC,
-    meta::{MetaCommand, NewTopic, SCHEMAS_TOPIC, SCHEMAS_TOPIC_SETTINGS},
+    meta::{Command, NewTopic, SCHEMAS_TOPIC, SCHEMAS_TOPIC_SETTINGS},
     txn::TRANSACTION_STATE_TOPIC,
     types::lean::LeanCollect,
 };
@@ -95,7 +95,7 @@ impl Broker {
             let topic = new_topic(&self.config, self.image().established_broker_count(), name);
             let deadline = Deadline::after(self, limits::OFFSETS_TOPIC_WAIT_MS);
             // Another client may have created it meanwhile, which is as good.
-            let _ = submit_within(self, MetaCommand::CreateTopic(topic), deadline).await;
+            let _ = submit_within(self, Command::CreateTopic(topic), deadline).await;
         }
     }
 }

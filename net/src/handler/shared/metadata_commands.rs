@@ -4,9 +4,7 @@ use std::{future::Future, sync::atomic::Ordering, time::Duration};
 
 use millrace_engine::{
     io::{Clock, oneshot, race},
-    meta::{
-        Feature, FeatureUpdate, MetaCommand, Outcome, Refusal, UpgradeType, writer::Submission,
-    },
+    meta::{Command, Feature, FeatureUpdate, Outcome, Refusal, UpgradeType, writer::Submission},
     types::MirrorChange,
 };
 
@@ -21,7 +19,7 @@ type Carried = (Result<Outcome, Refusal>, u64);
 /// exists finds it.
 pub(in crate::handler) async fn submit(
     broker: &Broker,
-    command: MetaCommand,
+    command: Command,
 ) -> Result<Outcome, Refusal> {
     let (outcome, version) = carry_out(broker, command, None).await;
     // The shards of a sick node may wait for their disks.
@@ -38,7 +36,7 @@ pub(in crate::handler) async fn enable_fixed_features(broker: &Broker) {
     }
     let [(name, level), ..] = Feature::FIXED;
     let update = FeatureUpdate { feature: name.into(), level, upgrade_type: UpgradeType::Upgrade };
-    let command = MetaCommand::UpdateFeatures { updates: vec![update], validate_only: false };
+    let command = Command::UpdateFeatures { updates: vec![update], validate_only: false };
     let _the_image_shows_the_result = Box::pin(submit(broker, command)).await;
 }
 
@@ -46,7 +44,7 @@ pub(in crate::handler) async fn enable_fixed_features(broker: &Broker) {
 /// answer then: what is under way goes on, and what waits for the writer is not done any more.
 pub(in crate::handler) async fn submit_within(
     broker: &Broker,
-    command: MetaCommand,
+    command: Command,
     deadline: Deadline,
 ) -> Result<Outcome, Refusal> {
     let left = deadline.left(broker);
@@ -64,7 +62,7 @@ pub(in crate::handler) async fn submit_within(
 /// starting, it waits for them, because clients do not retry that refusal.
 pub(in crate::handler) async fn submit_placement(
     broker: &Broker,
-    command: MetaCommand,
+    command: Command,
     deadline: Deadline,
 ) -> Result<Outcome, Refusal> {
     use Refusal::{InvalidReplicaAssignment, InvalidReplicationFactor};
@@ -92,7 +90,7 @@ pub(in crate::handler) async fn change_mirrors(
     deadline: Deadline,
 ) -> Result<(), Refusal> {
     let applied = |version| broker.shard.applied_everywhere(version);
-    let carried = carry_out(broker, MetaCommand::ChangeMirrors(changes), Some(deadline.at_ns));
+    let carried = carry_out(broker, Command::ChangeMirrors(changes), Some(deadline.at_ns));
     in_time(carried, applied, broker.shard.env().sleep(deadline.left(broker))).await.map(drop)
 }
 
@@ -135,7 +133,7 @@ async fn in_time<A: Future<Output = ()>>(
 /// As [`submit`], without waiting for the shards to apply the command.
 pub(super) async fn carry_out(
     broker: &Broker,
-    command: MetaCommand,
+    command: Command,
     deadline_ns: Option<u64>,
 ) -> Carried {
     while command.needs_default_replicas() && broker.awaits_default_replicas() {
@@ -145,7 +143,7 @@ pub(super) async fn carry_out(
     let published = broker.published.clone();
     // Images are published before their command is answered, so the version read here holds it.
     let done = move |outcome| sender.send((outcome, published.load(Ordering::Acquire)));
-    broker.meta.enqueue(Submission::of(command, deadline_ns, Box::new(done)));
+    broker.meta.enqueue(Submission::new(command, deadline_ns, Box::new(done)));
     let stopping = |_| (Err(Refusal::Stopping("The broker is shutting down.".into())), 0);
     receiver.await.unwrap_or_else(stopping)
 }

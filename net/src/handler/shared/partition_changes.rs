@@ -1,7 +1,7 @@
 //! Sends the reassignments and elections of one request to the controller of a cluster.
 
 use millrace_engine::{
-    meta::{MetaCommand, Outcome, PartitionChange, PartitionRefusal},
+    meta::{Command, Outcome, PartitionChange, PartitionRefusal},
     types::TopicPartition,
 };
 
@@ -25,7 +25,7 @@ pub(in crate::handler) async fn change_partitions(
     let (count, deadline) = (changes.len(), Deadline::after(broker, timeout_ms));
     let outcome = match count {
         0 => Ok(Outcome::PartitionsChanged(Vec::new())),
-        _ => submit_within(broker, MetaCommand::ChangePartitions(changes), deadline).await,
+        _ => submit_within(broker, Command::ChangePartitions(changes), deadline).await,
     };
     let mut results = match outcome {
         Ok(Outcome::PartitionsChanged(all)) => {

@@ -12,7 +12,7 @@ use std::{
 use millrace_engine::{
     io::{Clock, oneshot},
     limits::PRODUCER_ID_RANGE,
-    meta::{MetaCommand, Outcome},
+    meta::{Command, Outcome},
     types::ProducerId,
 };
 
@@ -88,7 +88,7 @@ pub(in crate::handler) async fn next_id(broker: &Broker) -> Result<ProducerId, E
 
 /// The block is usable once it is durable, so this does not wait for the other shards.
 async fn reserve(broker: &Broker) -> Result<(), ErrorCode> {
-    match carry_out(broker, MetaCommand::ReserveProducerIds, None).await.0 {
+    match carry_out(broker, Command::ReserveProducerIds, None).await.0 {
         Ok(Outcome::ProducerIds { first, count }) => {
             broker.producer_ids.refill(first.0, count);
             Ok(())

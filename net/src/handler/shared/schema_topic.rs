@@ -12,8 +12,8 @@ use std::{
 use millrace_engine::{
     io::{Spawn, oneshot, race, runtime::RealEnv},
     meta::{
-        FeatureUpdate, MetaCommand, PROTOCOL_FEATURE, REGISTRY_LEVEL, Refusal, SCHEMAS_TOPIC,
-        Topic, UpgradeType, missing_schema_setting,
+        Command, FeatureUpdate, PROTOCOL_FEATURE, REGISTRY_LEVEL, Refusal, SCHEMAS_TOPIC, Topic,
+        UpgradeType, missing_schema_setting,
     },
     shard::{
         failure::Failure,
@@ -169,7 +169,7 @@ impl SchemaTopic {
             level: REGISTRY_LEVEL.cast_signed(),
             upgrade_type: UpgradeType::Upgrade,
         };
-        let command = MetaCommand::UpdateFeatures { updates: vec![update], validate_only: false };
+        let command = Command::UpdateFeatures { updates: vec![update], validate_only: false };
         match submit_within(&self.broker, command, self.deadline()).await {
             Err(Refusal::InvalidUpdateVersion(why)) => Err(TopicFailure::Blocked(format!(
                 "The schema registry works once every node runs a release that has it. {why}"
@@ -204,7 +204,7 @@ impl SchemaTopic {
         let Some(topic) = image.topic(SCHEMAS_TOPIC) else {
             let topic =
                 new_topic(&self.broker.config, image.established_broker_count(), SCHEMAS_TOPIC);
-            let command = MetaCommand::CreateTopic(topic);
+            let command = Command::CreateTopic(topic);
             return match submit_within(&self.broker, command, self.deadline()).await {
                 Ok(_) | Err(Refusal::TopicExists(_)) => Err(TopicFailure::Conflict),
                 Err(refusal) => Err(refusal.into()),

@@ -33,19 +33,9 @@ pub(crate) struct NextFile {
     has_new_deferral: bool,
     /// The base of the last segment that was to be rolled before it reached a limit.
     ends_early: Option<Offset>,
-    /// `segment.jitter.ms`, for which the released settings of a log have no field.
-    jitter_ms: i64,
 }
 
 impl NextFile {
-    pub(crate) fn jitter_ms(&self) -> i64 {
-        self.jitter_ms
-    }
-
-    pub(crate) fn set_jitter_ms(&mut self, jitter_ms: i64) {
-        self.jitter_ms = jitter_ms;
-    }
-
     pub(crate) fn end_early(&mut self, active: Offset) {
         self.ends_early = Some(active);
     }

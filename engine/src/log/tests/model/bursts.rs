@@ -71,7 +71,7 @@ async fn chore(log: Log<FakeEnv>, which: usize) {
         0 => drop(recovery_point::write(&log.shared).await),
         1 => drop(log.apply_retention(now_ms).await),
         2 => drop(log.delete_records(readable_end).await),
-        3 => drop(log.compact(&LIMITS).await),
+        3 => drop(log.compact(&|| LIMITS).await),
         4 => drop(log.scrub(f64::MAX).await),
         _ => drop(log.offset_for_timestamp(now_ms, readable_end).await),
     }

@@ -199,7 +199,7 @@ impl World {
             return;
         }
         let cleaning = async move {
-            let cleaned = log.compact(&limits).await;
+            let cleaned = log.compact(&|| limits).await;
             let explained = |error: Error| {
                 // A file that could not be opened leaves the log as it is.
                 let left_alone = error.kind() == Kind::Corrupt || error.is_resource_exhaustion();
@@ -410,7 +410,7 @@ fn a_seed_cleans() {
     let before = world.log.size_bytes();
     let limits = CleanerLimits { keys_bytes: 1 << 16, load_factor: 0.9, bytes_per_second: 1e9 };
     let log = world.log.clone();
-    assert!(world.sim.block_on(async move { log.compact(&limits).await }).expect("cleaned"));
+    assert!(world.sim.block_on(async move { log.compact(&|| limits).await }).expect("cleaned"));
     assert!(world.log.size_bytes() * 2 < before);
     world.read_all();
 }

@@ -13,7 +13,7 @@ mod partition;
 
 use super::{damage, recycling};
 use crate::planted::{
-    AnyBug,
+    Bug,
     seeds::{assert_caught, run_seeds, seeds},
 };
 
@@ -63,54 +63,54 @@ fn compaction_keeps_the_last_value_of_each_key() {
 
 #[test]
 fn acknowledging_at_write_completion_is_caught() {
-    assert_caught(AnyBug::AcknowledgeAtWrite, 100, driver::run);
+    assert_caught(Bug::AcknowledgeAtWrite, 100, driver::run);
 }
 
 #[test]
 fn covering_an_unreaped_write_is_caught() {
-    assert_caught(AnyBug::CoverUnreaped, 100, driver::run);
+    assert_caught(Bug::CoverUnreaped, 100, driver::run);
 }
 
 #[test]
 fn emptying_a_journal_before_the_flush_is_caught() {
-    assert_caught(AnyBug::EmptyJournalBeforeFlush, 100, driver::run);
+    assert_caught(Bug::EmptyJournalBeforeFlush, 100, driver::run);
 }
 
 #[test]
 fn tombstones_that_go_too_early_are_caught() {
-    assert_caught(AnyBug::DropTombstonesAtOnce, 100, compacted::run);
+    assert_caught(Bug::DropTombstonesAtOnce, 100, compacted::run);
 }
 
 #[test]
 fn a_swap_without_a_record_is_caught() {
-    assert_caught(AnyBug::SwapWithoutRecord, 200, compacted::run);
+    assert_caught(Bug::SwapWithoutRecord, 200, compacted::run);
 }
 
 #[test]
 fn a_device_flush_for_reserved_space_is_caught() {
-    assert_caught(AnyBug::TakeReservedForZeroed, 100, driver::run);
+    assert_caught(Bug::TakeReservedForZeroed, 100, driver::run);
 }
 
 #[test]
 fn crash_points_catch_an_early_acknowledgement_and_a_second_flush() {
-    assert_caught(AnyBug::AcknowledgeAtWrite, 2, crash_points::run);
-    assert_caught(AnyBug::FlushTwice, 2, crash_points::run);
+    assert_caught(Bug::AcknowledgeAtWrite, 2, crash_points::run);
+    assert_caught(Bug::FlushTwice, 2, crash_points::run);
 }
 
 #[test]
 fn a_start_that_ignores_the_durable_end_is_caught() {
     let test = |_| damage::a_bad_batch_before_the_durable_end_is_kept_and_refuses_appends();
-    assert_caught(AnyBug::IgnoreDurableEnd, 1, test);
+    assert_caught(Bug::IgnoreDurableEnd, 1, test);
 }
 
 #[test]
 fn old_bytes_that_are_left_for_new_appends_are_caught() {
     let test = |_| damage::a_tear_at_any_byte_leaves_the_longest_whole_prefix();
-    assert_caught(AnyBug::KeepStaleBytes, 1, test);
+    assert_caught(Bug::KeepStaleBytes, 1, test);
 }
 
 #[test]
 fn old_batches_of_a_recycled_file_that_are_believed_are_caught() {
     let test = |_| recycling::no_tear_makes_an_old_batch_the_next_one();
-    assert_caught(AnyBug::BelieveRecycledBytes, 1, test);
+    assert_caught(Bug::BelieveRecycledBytes, 1, test);
 }

@@ -14,7 +14,7 @@ use crate::{
         state::{Shared, State, tasks::journaled::JournalKind, volume::Volume},
         write::{flush, writer},
     },
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
 };
 
 /// A log, and the position up to which the generation has its bytes.
@@ -78,7 +78,7 @@ impl<E: Env> Checkpoint<E> {
     /// Makes the members' bytes as durable in their segments as they are in the file, and then
     /// releases it.
     pub(super) async fn finish(self) {
-        if self.kind == JournalKind::Synced && !is_planted(AnyBug::EmptyJournalBeforeFlush) {
+        if self.kind == JournalKind::Synced && !is_planted(Bug::EmptyJournalBeforeFlush) {
             make_durable(&self.members).await;
         } else {
             write(&self.members).await;

@@ -24,7 +24,7 @@ use crate::{
         },
         write::flush,
     },
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::Offset,
 };
 
@@ -178,7 +178,7 @@ impl<E: Env> Parts<E> {
             if let Some(grant) = self.pending[at].grant.take() {
                 grant.complete(volume.env().monotonic_ns(), volume.planning().plan().latency_ns());
             }
-            if is_planted(AnyBug::AcknowledgeOutOfOrder) {
+            if is_planted(Bug::AcknowledgeOutOfOrder) {
                 let before: usize = self.pending.range(..at).map(|it| it.appends).sum();
                 let own = self.appends.range(before..before + self.pending[at].appends);
                 own.for_each(|append| acknowledge(&append.log, kind, append.end));

@@ -31,7 +31,7 @@ use crate::{
             },
         },
     },
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
 };
 
 /// A record of more than this size is worth a huge page.
@@ -124,7 +124,7 @@ impl<E: Env> Records<E> {
         let bytes = record.header.stored_bytes(record.bytes);
         let mut buffer = self.take_buffer(bytes);
         record.header.encode_record(record.entries.iter().map(SharedEntry::borrowed), &mut buffer);
-        let is_synced = self.kind == JournalKind::Synced && !is_planted(AnyBug::AcknowledgeAtWrite);
+        let is_synced = self.kind == JournalKind::Synced && !is_planted(Bug::AcknowledgeAtWrite);
         let file = &self.files[file_of(record.generation)].file;
         file.write_journal(&[buffer.io_range(0..bytes)], record.position as u64, is_synced).await?;
         self.buffers.borrow_mut().push(buffer);

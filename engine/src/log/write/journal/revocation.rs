@@ -16,7 +16,7 @@ use crate::{
         tasks::journaled::JournalKind,
         volume::journal::{Journal, Revocation},
     },
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::Offset,
 };
 
@@ -65,7 +65,7 @@ async fn drop_entries<E: Env>(shared: &Shared<E>, below: Offset) -> io::Result<(
         let journal = shared.volume.journal(kind);
         let newest = shared.state.borrow().tasks.journaled.newest(kind);
         let Some(generation) = newest.map(|entry| entry.generation) else { continue };
-        if journal.is_durably_emptied(generation) || is_planted(AnyBug::KeepJournalEntries) {
+        if journal.is_durably_emptied(generation) || is_planted(Bug::KeepJournalEntries) {
             continue;
         }
         let left = match kind {

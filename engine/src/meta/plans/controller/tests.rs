@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::{super::election::ReplicaLog, *};
 use crate::{
     config::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS},
-    meta::{ConfigResource, MetaCommand, NewTopic, PROTOCOL_LEVEL_MAX, State, records::replicated},
+    meta::{Command, ConfigResource, NewTopic, PROTOCOL_LEVEL_MAX, State, records::replicated},
     types::{Mirror, Offset, TopicId},
 };
 
@@ -16,14 +16,14 @@ fn cluster(name: &str, value: &str) -> State {
     let mut state = brokers(&[None; 3]);
     let configs = [(name.to_owned(), Some(value.to_owned()))].into();
     let topic = NewTopic { replication_factor: 3, configs, ..NewTopic::with_defaults("topic") };
-    state.execute_with_id(&MetaCommand::CreateTopic(topic), ID.topic).expect("valid");
+    state.execute(&Command::CreateTopic(topic), ID.topic).expect("valid");
     state
 }
 
 /// Brokers in these racks, with IDs from 1.
 fn brokers(racks: &[Option<&str>]) -> State {
     let broker = |(node, rack): (i32, &Option<&str>)| {
-        MetaRecord::BrokerChanged(Registration {
+        Record::BrokerChanged(Registration {
             node: NodeId(node),
             incarnation: 7,
             run: 1,
@@ -41,8 +41,8 @@ fn brokers(racks: &[Option<&str>]) -> State {
 fn list(state: &mut State, setting: &str, nodes: &str) {
     let overrides = [(setting.to_owned(), nodes.to_owned())].into();
     let resource = ConfigResource::Broker(None);
-    let command = MetaCommand::ReplaceConfig { resource, overrides, validate_only: false };
-    state.execute_with_id(&command, ID.topic).expect("valid");
+    let command = Command::ReplaceConfig { resource, overrides, validate_only: false };
+    state.execute(&command, ID.topic).expect("valid");
 }
 
 /// One round in which only the brokers `alive` run, and ask to be unfenced. Returns the leader,
@@ -121,7 +121,7 @@ fn a_protocol_level_takes_effect_only_when_every_member_supports_it() {
         state.check_level(3).is_ok()
     };
     assert_eq!([None, Some(0), Some(2), Some(3)].map(may_raise), [false, false, false, true]);
-    let too_new = state.with_committed(&[MetaRecord::ProtocolLevel(PROTOCOL_LEVEL_MAX + 1)]);
+    let too_new = state.with_committed(&[Record::ProtocolLevel(PROTOCOL_LEVEL_MAX + 1)]);
     assert!(too_new.is_err_and(|error| error.to_string().contains("run the newer release")));
 }
 
@@ -139,9 +139,7 @@ fn a_decommissioned_broker_gets_no_replicas_and_is_unregistered_once_it_is_empty
     list(&mut state, DECOMMISSIONED_BROKERS, "1");
     let mut create = |replication_factor| {
         let topic = NewTopic { replication_factor, ..NewTopic::with_defaults("topic") };
-        state
-            .execute_with_id(&MetaCommand::CreateTopic(topic), ID.topic)
-            .map_err(|it| it.to_string())
+        state.execute(&Command::CreateTopic(topic), ID.topic).map_err(|it| it.to_string())
     };
     assert!(create(3).is_err_and(|text| text.contains("being decommissioned")));
     create(2).expect("two brokers remain");
@@ -162,7 +160,7 @@ fn new_replicas_use_all_racks_and_load_equal_racks_evenly() {
         let mut state = brokers(&names);
         let topic = NewTopic::with_defaults("topic");
         let topic = NewTopic { partitions: 60, replication_factor: factor, ..topic };
-        state.execute_with_id(&MetaCommand::CreateTopic(topic), ID.topic).expect("valid");
+        state.execute(&Command::CreateTopic(topic), ID.topic).expect("valid");
         let partitions = &state.image().topic("topic").expect("made").partitions;
         let rack = |node: &NodeId| names[node.0.unsigned_abs() as usize - 1];
         let wanted = BTreeSet::from_iter(&names).len().min(factor.unsigned_abs().into());
@@ -264,7 +262,7 @@ fn a_log_that_extends_the_eligible_one_leads_in_its_place() {
     assert_eq!(elect(restored, longer, eligible), 3, "the longer log is an old copy");
     let backup = KnownLogs { old_copies: [NodeId(1)][..].into(), ..logs(longer, eligible) };
     assert_eq!(hold(state.image(), waiting.clone(), &backup), 3, "its run file says so");
-    let unfenced = MetaRecord::MirrorChanged { id: topic.id, mirror: Mirror::ORDINARY };
+    let unfenced = Record::MirrorChanged { id: topic.id, mirror: Mirror::ORDINARY };
     let moved = state.with_committed(&[unfenced]).expect("valid");
     let leader = hold(moved.image(), waiting.clone(), &logs(longer, eligible));
     assert_eq!(leader, 3, "a fence may have made the shorter log's end final");

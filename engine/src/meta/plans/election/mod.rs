@@ -17,7 +17,7 @@ use crate::{
         image::{Image, Topic},
         records::partition::{PartitionState, Replicas, Standing},
     },
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::{LeaderEpoch, NodeId, Offset},
 };
 
@@ -130,7 +130,7 @@ impl Election<'_> {
 
     /// Rule 4. Returns `None` if no unclean election is allowed, or if no replica runs.
     fn elect_uncleanly(&self, state: &PartitionState) -> Option<Verdict> {
-        let is_forced = is_planted(AnyBug::ElectWhenAllAreEmpty)
+        let is_forced = is_planted(Bug::ElectWhenAllAreEmpty)
             && state.replicas.iter().all(|node| state.standing(*node).has_lost_records());
         let responding = (self.allows_unclean || is_forced).then_some(&self.logs.responding)?;
         wait_for(self.unreported(responding), Reason::Unreported).or_else(|| {
@@ -257,7 +257,7 @@ impl Election<'_> {
     }
 
     fn rank(&self, state: &PartitionState, node: NodeId) -> Rank {
-        match self.log_of(node).filter(|_| !is_planted(AnyBug::ElectWithoutComparingLogs)) {
+        match self.log_of(node).filter(|_| !is_planted(Bug::ElectWithoutComparingLogs)) {
             None if state.standing(node).has_lost_records() => Rank::Missing,
             None => Rank::Unreported,
             Some(ReplicaLog::Unusable) => Rank::Unusable,

@@ -6,7 +6,7 @@ use super::*;
 use crate::{
     acl::{Entry, Operation, PatternType, PermissionType, ResourceType},
     limits::{ACL_TEXT_BYTES_MAX, ACL_TOTAL_BYTES_MAX},
-    meta::{MetaCommand, ScramCredential, ScramMechanism, records::replicated::decode_records},
+    meta::{Command, ScramCredential, ScramMechanism, records::replicated::decode_records},
     types::{NodeId, TopicId},
 };
 
@@ -30,43 +30,37 @@ fn user() -> CredentialChange {
     }
 }
 
-fn run(state: &mut State, command: &MetaCommand) -> Result<Vec<MetaRecord>, Refusal> {
-    state.execute_with_id(command, TopicId::NONE).map(|(records, _)| records)
+fn run(state: &mut State, command: &Command) -> Result<Vec<Record>, Refusal> {
+    state.execute(command, TopicId::NONE).map(|(records, _)| records)
 }
 
 #[test]
 fn a_stored_acl_loads_with_any_host() {
     let mut named = acl("t");
     named.entry.host = "localhost".into();
-    let record = MetaRecord::AclCreated(named);
-    assert_eq!(MetaRecord::decode(&encode_records(std::slice::from_ref(&record))[4..]), Ok(record));
+    let record = Record::AclCreated(named);
+    assert_eq!(Record::decode(&encode_records(std::slice::from_ref(&record))[4..]), Ok(record));
 }
 
 #[test]
 fn the_records_have_their_documented_bytes_and_damaged_ones_never_panic() {
     let deletion = CredentialChange { credential: None, ..user() };
-    let cases: [(MetaRecord, &[u8]); 4] = [
+    let cases: [(Record, &[u8]); 4] = [
+        (Record::AclCreated(acl("t")), b"\x13\0\x01\0\x02\x04\x03\x03\x01\0t\x06\0User:a\x01\0*"),
+        (Record::AclDeleted(acl("t")), b"\x14\0\x01\0\x02\x04\x03\x03\x01\0t\x06\0User:a\x01\0*"),
+        (Record::CredentialChanged(deletion), b"\x15\0\x01\0\x01\0a\x02\0\0\0\0"),
         (
-            MetaRecord::AclCreated(acl("t")),
-            b"\x13\0\x01\0\x02\x04\x03\x03\x01\0t\x06\0User:a\x01\0*",
-        ),
-        (
-            MetaRecord::AclDeleted(acl("t")),
-            b"\x14\0\x01\0\x02\x04\x03\x03\x01\0t\x06\0User:a\x01\0*",
-        ),
-        (MetaRecord::CredentialChanged(deletion), b"\x15\0\x01\0\x01\0a\x02\0\0\0\0"),
-        (
-            MetaRecord::CredentialChanged(user()),
+            Record::CredentialChanged(user()),
             b"\x15\0\x01\0\x01\0a\x02\0\x10\0\0\x01\0\x07\x01\0\x08\x01\0\x09",
         ),
     ];
     for (record, bytes) in cases {
-        assert_eq!(MetaRecord::decode(bytes), Ok(record));
+        assert_eq!(Record::decode(bytes), Ok(record));
         for (at, value) in (0..bytes.len()).flat_map(|at| (0..=255).map(move |it| (at, it))) {
-            assert!(MetaRecord::decode(&bytes[..at]).is_err());
+            assert!(Record::decode(&bytes[..at]).is_err());
             let mut changed = bytes.to_vec();
             changed[at] = value;
-            if let Ok(record) = MetaRecord::decode(&changed) {
+            if let Ok(record) = Record::decode(&changed) {
                 assert_eq!(encode_records(&[record])[4..], changed);
             }
         }
@@ -76,11 +70,11 @@ fn the_records_have_their_documented_bytes_and_damaged_ones_never_panic() {
 #[test]
 fn a_single_node_raises_its_level_once_and_its_snapshot_founds_a_cluster() {
     let mut state = State::new(Arc::default());
-    assert_eq!(run(&mut state, &MetaCommand::DeleteAcls(vec![Filter::default()])), Ok(Vec::new()));
-    let records = run(&mut state, &MetaCommand::CreateAcls(vec![acl("t"), acl("t")]));
-    assert_eq!(records, Ok(vec![MetaRecord::ProtocolLevel(3), MetaRecord::AclCreated(acl("t"))]));
-    let records = run(&mut state, &MetaCommand::AlterCredentials(vec![user()]));
-    assert_eq!(records, Ok(vec![MetaRecord::CredentialChanged(user())]));
+    assert_eq!(run(&mut state, &Command::DeleteAcls(vec![Filter::default()])), Ok(Vec::new()));
+    let records = run(&mut state, &Command::CreateAcls(vec![acl("t"), acl("t")]));
+    assert_eq!(records, Ok(vec![Record::ProtocolLevel(3), Record::AclCreated(acl("t"))]));
+    let records = run(&mut state, &Command::AlterCredentials(vec![user()]));
+    assert_eq!(records, Ok(vec![Record::CredentialChanged(user())]));
     let snapshot = decode_records(&encode_records(&state.replicated_snapshot())).expect("valid");
     let member = State::replicated(Arc::default(), "c", NodeId(1));
     let member = member.with_snapshot(&snapshot, 3).expect("loaded");
@@ -93,13 +87,11 @@ fn a_single_node_raises_its_level_once_and_its_snapshot_founds_a_cluster() {
 
 #[test]
 fn a_cluster_stores_neither_until_every_node_is_upgraded() {
-    for command in
-        [MetaCommand::CreateAcls(vec![acl("t")]), MetaCommand::AlterCredentials(vec![user()])]
-    {
+    for command in [Command::CreateAcls(vec![acl("t")]), Command::AlterCredentials(vec![user()])] {
         let mut state = State::replicated(Arc::default(), "c", NodeId(1));
-        state.apply_record(&MetaRecord::ProtocolLevel(2)).expect("applied");
+        state.apply(&Record::ProtocolLevel(2)).expect("applied");
         assert!(matches!(run(&mut state, &command), Err(Refusal::Unsupported(_))));
-        state.apply_record(&MetaRecord::ProtocolLevel(3)).expect("applied");
+        state.apply(&Record::ProtocolLevel(3)).expect("applied");
         assert_eq!(run(&mut state, &command).map(|records| records.len()), Ok(1));
     }
 }
@@ -108,7 +100,7 @@ fn a_cluster_stores_neither_until_every_node_is_upgraded() {
 fn what_exceeds_a_limit_changes_nothing() {
     let mut state = State::new(Arc::default());
     let batch = |first: usize, count: usize, width: usize| {
-        MetaCommand::CreateAcls(
+        Command::CreateAcls(
             (first..first + count).map(|at| acl(&format!("{at:<width$}"))).collect(),
         )
     };
@@ -120,9 +112,9 @@ fn what_exceeds_a_limit_changes_nothing() {
     assert!(is_too_many(&mut state, batch(0, SECURITY_CHANGES_MAX + 1, 1)));
     assert!(is_too_many(
         &mut state,
-        MetaCommand::DeleteAcls(vec![Filter::default(); ACL_SCANS_MAX + 1])
+        Command::DeleteAcls(vec![Filter::default(); ACL_SCANS_MAX + 1])
     ));
     let full = (0..99).find(|at| is_too_many(&mut state, batch(at * 400, 400, ACL_TEXT_BYTES_MAX)));
     assert_eq!(full, Some(ACL_TOTAL_BYTES_MAX / ACL_TEXT_BYTES_MAX / 400));
-    assert!(is_too_many(&mut state, MetaCommand::DeleteAcls(vec![Filter::default()])));
+    assert!(is_too_many(&mut state, Command::DeleteAcls(vec![Filter::default()])));
 }

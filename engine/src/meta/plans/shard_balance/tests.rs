@@ -7,7 +7,7 @@ use std::{
 
 use crate::{
     io::fake::Random,
-    meta::{MetaCommand, MetaRecord, NewTopic, Registration, State, TopicRef},
+    meta::{Command, NewTopic, Record, Registration, State, TopicRef},
     types::{
         NodeId, PartitionIndex, TopicId, TopicPartition,
         owner::{owner_in_cluster, owner_of},
@@ -26,7 +26,7 @@ impl Hosts {
     /// A cluster whose brokers have these shard counts, and are dealt to `racks` racks.
     fn cluster(shards: Vec<usize>, racks: usize, seed: u64) -> Self {
         let broker = |(node, shards): (i32, &usize)| {
-            MetaRecord::BrokerChanged(Registration {
+            Record::BrokerChanged(Registration {
                 node: NodeId(node),
                 incarnation: 7,
                 run: 1,
@@ -49,13 +49,13 @@ impl Hosts {
         Self { state, shards: vec![shards.into()], racks: 1, random: Random::new(1) }
     }
 
-    fn execute(&mut self, command: &MetaCommand) {
+    fn execute(&mut self, command: &Command) {
         let mut new_id = |_: &State| Ok(TopicId(std::array::from_fn(|_| self.random.byte())));
         self.state.execute_command(command, &mut new_id).expect("valid");
     }
 
     fn create(&mut self, name: &str, partitions: usize, factor: usize) {
-        self.execute(&MetaCommand::CreateTopic(NewTopic {
+        self.execute(&Command::CreateTopic(NewTopic {
             partitions: i32::try_from(partitions).expect("a small number"),
             replication_factor: i16::try_from(factor).expect("a small number"),
             ..NewTopic::with_defaults(name)
@@ -65,7 +65,7 @@ impl Hosts {
     fn grow(&mut self, name: &str, count: usize) {
         let (topic, count) = (name.to_owned(), i32::try_from(count).expect("a small number"));
         let (assignments, validate_only) = (None, false);
-        self.execute(&MetaCommand::CreatePartitions { topic, count, assignments, validate_only });
+        self.execute(&Command::CreatePartitions { topic, count, assignments, validate_only });
     }
 
     /// For each shard of each broker, how many of the first `replicas` replicas of each partition
@@ -210,7 +210,7 @@ fn a_new_topic_takes_the_shard_that_a_deleted_one_has_left() {
     let mut hosts = Hosts::single_node(8);
     (0..8).for_each(|number| hosts.create(&format!("old-{number}"), 1, 1));
     for number in 0..8 {
-        hosts.execute(&MetaCommand::DeleteTopic(TopicRef::Name(format!("old-{number}"))));
+        hosts.execute(&Command::DeleteTopic(TopicRef::Name(format!("old-{number}"))));
         hosts.create(&format!("new-{number}"), 1, 1);
     }
     assert!(hosts.excess_of_leaders("") <= 1, "{:?}", hosts.counts("", 1));
@@ -231,7 +231,7 @@ fn no_pattern_of_creating_growing_and_deleting_skews_the_brokers_or_their_shards
                 hosts.grow(&format!("busy-{round}"), size + added);
             }
             for step in 1..=deleted {
-                hosts.execute(&MetaCommand::DeleteTopic(TopicRef::Name(format!("{step}-{round}"))));
+                hosts.execute(&Command::DeleteTopic(TopicRef::Name(format!("{step}-{round}"))));
             }
         }
         let of_brokers = |prefix, replicas| -> Vec<usize> {

@@ -13,36 +13,36 @@ use crate::{
 
 const SALT: u64 = 0x1234_5678_9abc_def0;
 
-fn some_records() -> Vec<MetaRecord> {
+fn some_records() -> Vec<Record> {
     let overrides = [("retention.ms", "5"), ("segment.bytes", "2000000")];
     let overrides = overrides.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let state = PartitionState::new_on(NodeId(1));
     let id = TopicId([9; 16]);
     let changed = Overrides::from([("no.such.setting".to_owned(), "x".to_owned())]);
     vec![
-        MetaRecord::FormatLevel(1),
-        MetaRecord::Identity { cluster_id: "abc".to_owned(), node_id: NodeId(1) },
-        MetaRecord::TopicCreated {
+        Record::FormatLevel(1),
+        Record::Identity { cluster_id: "abc".to_owned(), node_id: NodeId(1) },
+        Record::TopicCreated {
             name: "a.topic".to_owned(),
             id,
             partitions: vec![state.clone(); 3],
             overrides: overrides.clone().into(),
         },
-        MetaRecord::PartitionsAdded { id, partitions: vec![state.clone(); 2] },
-        MetaRecord::ConfigChanged { id, overrides: overrides.into() },
-        MetaRecord::ProducerIdsReserved(3000),
-        MetaRecord::PartitionChanged {
+        Record::PartitionsAdded { id, partitions: vec![state.clone(); 2] },
+        Record::ConfigChanged { id, overrides: overrides.into() },
+        Record::ProducerIdsReserved(3000),
+        Record::PartitionChanged {
             id,
             partition: 1,
             state: PartitionState { leader_epoch: LeaderEpoch(4), ..state },
         },
-        MetaRecord::TopicRemoved(id),
-        MetaRecord::DirectoryAdded(Directory { path: "/data".into(), id: "d".to_owned() }),
-        MetaRecord::DirectoryRemoved("d".to_owned()),
-        MetaRecord::BrokerConfigChanged { node: None, overrides: changed.clone() },
-        MetaRecord::BrokerConfigChanged { node: Some(NodeId(1)), overrides: changed.clone() },
-        MetaRecord::GroupConfigChanged { group: "g".to_owned(), overrides: changed },
-        MetaRecord::FeatureLevelChanged { feature: Feature::GroupVersion, level: 0 },
+        Record::TopicRemoved(id),
+        Record::DirectoryAdded(Directory { path: "/data".into(), id: "d".to_owned() }),
+        Record::DirectoryRemoved("d".to_owned()),
+        Record::BrokerConfigChanged { node: None, overrides: changed.clone() },
+        Record::BrokerConfigChanged { node: Some(NodeId(1)), overrides: changed.clone() },
+        Record::GroupConfigChanged { group: "g".to_owned(), overrides: changed },
+        Record::FeatureLevelChanged { feature: Feature::GroupVersion, level: 0 },
     ]
 }
 
@@ -74,7 +74,7 @@ fn a_whole_log_reads_back() {
 #[test]
 fn the_first_bytes_are_as_documented() {
     let mut bytes = Header { kind: FileKind::Snapshot, index: 258, salt: SALT }.start();
-    put_frame(&mut bytes, 0, &[MetaRecord::ProducerIdsReserved(1000)]);
+    put_frame(&mut bytes, 0, &[Record::ProducerIdsReserved(1000)]);
     let text: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
     let expected = concat!(
         "4d524d455441460a", // magic
@@ -178,7 +178,7 @@ fn decoding_survives_hostile_bytes() {
         }
         let (mut bytes, other) = (random.choose(&encoded).clone(), random.choose(&encoded));
         damage(random, &mut bytes, other);
-        if let Ok(record) = MetaRecord::decode(&bytes) {
+        if let Ok(record) = Record::decode(&bytes) {
             let mut again = Vec::new();
             record.encode(&mut again);
             assert_eq!(again, bytes, "one record has one encoding");
@@ -212,8 +212,8 @@ fn declared_sizes_are_not_believed() {
     record.extend(*b"t");
     record.extend([1; 16]);
     record.extend(u16::MAX.to_le_bytes());
-    let error = MetaRecord::decode(&record).expect_err("no partition is there");
+    let error = Record::decode(&record).expect_err("no partition is there");
     assert_eq!(error, "the count 65535 exceeds the size of the record");
-    assert!(MetaRecord::decode(&[99, 0, 1, 0]).expect_err("type").contains("unknown record type"));
-    assert!(MetaRecord::decode(&[1, 0, 2, 0, 0, 0]).expect_err("version").contains("version 2"));
+    assert!(Record::decode(&[99, 0, 1, 0]).expect_err("type").contains("unknown record type"));
+    assert!(Record::decode(&[1, 0, 2, 0, 0, 0]).expect_err("version").contains("version 2"));
 }

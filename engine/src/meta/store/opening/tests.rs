@@ -7,7 +7,7 @@ use std::fs;
 use super::*;
 use crate::{
     meta::{
-        begin,
+        format,
         store::{file_format, identity::Identity},
     },
     types::TopicId,
@@ -43,8 +43,7 @@ fn a_log_of_level_1_says_that_it_is_of_another_before_it_names_a_directory() {
         assert_eq!(topic.overrides.get("retention.ms").map(String::as_str), Some("5000"));
     }
     let records = file_format::recover(&fs::read(&log).expect("there")).expect("whole").records;
-    let is_in_order =
-        matches!(records[3..], [MetaRecord::FormatLevel(3), MetaRecord::DirectoryAdded(_)]);
+    let is_in_order = matches!(records[3..], [Record::FormatLevel(3), Record::DirectoryAdded(_)]);
     assert!(is_in_order, "{records:?}");
 }
 
@@ -54,9 +53,9 @@ fn a_node_begins_in_the_cluster_it_is_given_and_stays_there() {
     let mut broker = BrokerConfig::default();
     broker.log_dirs = vec![temp.path().join("data")];
     let id = new_cluster_id().expect("random numbers");
-    assert_eq!(begin(broker.clone(), &id).expect("a new one"), None);
+    assert_eq!(format(broker.clone(), &id, &[], None).expect("a new one"), None);
     let other = new_cluster_id().expect("random numbers");
-    assert_eq!(begin(broker.clone(), &other).expect("left alone"), Some(id.clone()));
+    assert_eq!(format(broker.clone(), &other, &[], None).expect("left alone"), Some(id.clone()));
     let opened = open(Arc::new(broker), &DiskHealth::new()).expect("a start");
     assert_eq!(opened.state.image().cluster_id(), id);
 }

@@ -11,7 +11,7 @@ use crate::{
     io::fake::{Mount, Random, Sim, StepFault},
     meta::store::Store,
     planted::{
-        AnyBug,
+        Bug,
         seeds::{assert_caught, run_seeds, seeds},
     },
 };
@@ -69,13 +69,13 @@ impl Node {
     }
 
     /// Has `commands` committed together. Returns whether one of them was acknowledged.
-    fn commit(&mut self, writer: &mut Writer<Store>, commands: Vec<MetaCommand>) -> bool {
+    fn commit(&mut self, writer: &mut Writer<Store>, commands: Vec<Command>) -> bool {
         let (sender, answers) = mpsc::sync_channel(commands.len());
         let mut group = Group::new(writer.state.clone());
         for command in commands {
             let sender = sender.clone();
             let done: Done = Box::new(move |answer| sender.send(answer.is_ok()).expect("room"));
-            let submission = Submission::of(command, None, done);
+            let submission = Submission::new(command, None, done);
             writer.plan(&mut group, submission);
         }
         let after = Facts::of(group.planner.state().image());
@@ -90,7 +90,7 @@ impl Node {
 
     /// A start, `groups` of commands, each with a snapshot behind it or none, and a stop. Returns
     /// whether it came to the fault.
-    fn live(&mut self, fault: StepFault, step: usize, groups: &[(Vec<MetaCommand>, bool)]) -> bool {
+    fn live(&mut self, fault: StepFault, step: usize, groups: &[(Vec<Command>, bool)]) -> bool {
         let _mount = Mount::of(self.sim.disk());
         fault.set(&self.sim.disk(), step);
         match self.start() {
@@ -116,20 +116,20 @@ impl Node {
         self.sim = self.sim.crash(seed);
         let _mount = Mount::of(self.sim.disk());
         let mut writer = self.start().expect("a node starts after any crash");
-        assert!(self.commit(&mut writer, vec![MetaCommand::ReserveProducerIds]));
+        assert!(self.commit(&mut writer, vec![Command::ReserveProducerIds]));
     }
 }
 
-fn create(name: &str, partitions: i32) -> MetaCommand {
-    MetaCommand::CreateTopic(NewTopic { partitions, ..NewTopic::with_defaults(name) })
+fn create(name: &str, partitions: i32) -> Command {
+    Command::CreateTopic(NewTopic { partitions, ..NewTopic::with_defaults(name) })
 }
 
 /// Frames of one sector and of many, and enough snapshots for the first to be removed.
-fn first_life(random: &mut Random) -> Vec<(Vec<MetaCommand>, bool)> {
+fn first_life(random: &mut Random) -> Vec<(Vec<Command>, bool)> {
     let mut some = |name| create(name, random.pick(&[1, 30, 100]));
-    let delete = |name: &str| MetaCommand::DeleteTopic(TopicRef::Name(name.to_owned()));
+    let delete = |name: &str| Command::DeleteTopic(TopicRef::Name(name.to_owned()));
     vec![
-        (vec![some("a"), MetaCommand::ReserveProducerIds], true),
+        (vec![some("a"), Command::ReserveProducerIds], true),
         (vec![create("many", MANY_PARTITIONS), delete("many")], true),
         (vec![some("b"), delete("a")], true),
         (vec![some("a")], false),
@@ -174,19 +174,19 @@ fn nothing_is_lost_to_a_fault_at_any_step() {
 
 #[test]
 fn an_answer_before_the_flush_is_caught() {
-    assert_caught(AnyBug::AnswerUnflushedMetadata, 1, run);
+    assert_caught(Bug::AnswerUnflushedMetadata, 1, run);
 }
 
 /// A process was killed between a frame and its flush. The next one flushed frame and seal
 /// together, a power cut left the seal alone, and no start got past that "damage".
 #[test]
 fn a_seal_that_may_overtake_its_frame_is_caught() {
-    assert_caught(AnyBug::SealWhatWasFound, 1, run);
+    assert_caught(Bug::SealWhatWasFound, 1, run);
 }
 
 /// A process was killed between the renaming of a new log and the sync of its directory. The next
 /// one acknowledged changes in that log, and a power cut took its name.
 #[test]
 fn names_that_are_taken_for_durable_are_caught() {
-    assert_caught(AnyBug::BelieveFoundNames, 1, run);
+    assert_caught(Bug::BelieveFoundNames, 1, run);
 }

@@ -203,7 +203,7 @@ impl<E: Env> Shard<E> {
         };
         self.admit(moving)?;
         let rate = || self.image().config().alter_log_dirs_max_bytes_per_second as f64;
-        transfer.follow_at(&rate).await?;
+        transfer.follow(&rate).await?;
         if moving.is_behind() {
             return Ok(MoveStatus::Behind);
         }

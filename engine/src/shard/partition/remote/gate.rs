@@ -7,7 +7,7 @@ use crate::{
     io::Env,
     log::Format,
     meta::Image,
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     types::{LeaderEpoch, Offset, TierId},
 };
 
@@ -49,7 +49,7 @@ impl<'a, E: Env> Gate<'a, E> {
     pub(in crate::shard) fn awaits_bucket(&self, image: &Image) -> bool {
         let [unclean, restored] = self.doubts(image);
         unclean.max(restored) > self.0.state.reconciled.get()
-            && !is_planted(AnyBug::IgnoreBucketAfterUncleanElection)
+            && !is_planted(Bug::IgnoreBucketAfterUncleanElection)
     }
 
     /// The leader epochs of an unclean election and of a restore that the log has no proof of.
@@ -102,7 +102,7 @@ impl<'a, E: Env> Gate<'a, E> {
         };
         if remote.leader_start.get() == LeaderStart::Unknown {
             let is_ahead = start > self.0.log().offsets().log_start();
-            match is_ahead && !is_planted(AnyBug::AdoptStartBeyondBucket) {
+            match is_ahead && !is_planted(Bug::AdoptStartBeyondBucket) {
                 true => remote.leader_start.set(LeaderStart::Unchecked(start)),
                 false => remote.trust_leader_start(),
             }

@@ -26,7 +26,7 @@ use crate::{
     io::{Env, race},
     limits::TIER_REQUEST_WAIT,
     log::{Event, Log},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::{context::Context, failure::Failure, sync::signal::Signal},
     tier::{Folder, Manifest},
     types::{LeaderEpoch, Offset, Tier, TopicPartition},
@@ -321,7 +321,7 @@ impl<'a, E: Env> TieredLog<'a, E> {
         match &*remote.known.borrow() {
             Some((_, manifest)) if manifest.ranges().is_empty() => Some(local),
             Some((_, manifest)) => Some(manifest.start().min(local)),
-            None => is_planted(AnyBug::ResetWhileUnknown).then_some(local),
+            None => is_planted(Bug::ResetWhileUnknown).then_some(local),
         }
     }
 

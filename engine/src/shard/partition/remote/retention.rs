@@ -7,7 +7,7 @@ use crate::{
     io::Env,
     limits::TIER_HEAD_START_MS,
     log::{LocalRetention, SegmentSpan},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
     shard::partition::settings,
     tier::Manifest,
     types::Offset,
@@ -119,7 +119,7 @@ impl<'a, E: Env> Retention<'a, E> {
         }
         let Limits { ms, bytes } =
             if self.0.replica.leads() { settings.local_retention } else { Limits::default() };
-        let below = match is_planted(AnyBug::DeleteBeforeUpload) {
+        let below = match is_planted(Bug::DeleteBeforeUpload) {
             true => log.offsets().log_end(),
             false if self.0.shared.writer().is_some() => remote.uploaded_end.get(),
             false => Offset(0),

@@ -134,7 +134,7 @@ async fn bounds_of(
 ) -> Bounds {
     let bounds = RefCell::new(Bounds::new());
     let ask = async |id| {
-        let found = broker.shard.log_bounds_and_stall(id, group).await;
+        let found = broker.shard.log_bounds(id, group).await;
         bounds.borrow_mut().extend(found.map(|found| (id, found)));
     };
     race(fan_out::answers(partitions, &ask), broker.shard.env().sleep(SHARE_STATE_TIMEOUT)).await;

@@ -188,7 +188,7 @@ async fn fetch(
     session.holder.set_budget(broker.responses.of(call.peer.read_speed.get()).clone());
     let wait = until.saturating_sub(now(call));
     let (receipt, mut is_whole) = (Receipt::new(&broker.share_downloads), true);
-    for (id, outcome) in session.holder.fetch_to_send(&wanted, limits, wait, &receipt).await {
+    for (id, outcome) in session.holder.fetch(&wanted, limits, wait, &receipt).await {
         broker.recorder.fetched(id.topic, outcome.as_ref().ok().map(|it| it.records.len()));
         let (result, has_locks) = (results.entry(id).or_default(), outcome.is_ok());
         // An ACL may have changed during the wait, or the SASL session may have ended.

@@ -18,7 +18,7 @@ use crate::{
     io::oneshot,
     limits::{CHECKPOINT_STEPS, JOURNAL_RECORD_BYTES, JOURNAL_SPARE_SHARE},
     log::format::journal::{HEADER_BYTES, Header, Order, RECORD_OVERHEAD_BYTES},
-    planted::{AnyBug, is_planted},
+    planted::{Bug, is_planted},
 };
 
 /// A handle of a [`Ledger`]. Clones share it.
@@ -336,7 +336,7 @@ impl Ledger {
         if std::mem::take(&mut self.shards[usize::from(shard)].holds[at]) {
             self.files[at].users -= 1;
         }
-        if is_planted(AnyBug::ReuseUnreleasedFile) {
+        if is_planted(Bug::ReuseUnreleasedFile) {
             let others = self.shards.iter_mut().map(|it| std::mem::take(&mut it.holds[at]));
             self.files[at].users -= others.filter(|held| *held).count();
         }

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use self::released::Released;
 use super::*;
 use crate::{
-    meta::{MetaCommand, MetaRecord, NO_LEADER, NewTopic, State},
+    meta::{Command, NO_LEADER, NewTopic, Record, State},
     types::TopicId,
 };
 
@@ -117,13 +117,12 @@ fn compare(image: &Image, mut number: usize) -> Verdict {
 
 fn compare_every(step: usize) {
     let mut state = State::new(Arc::default());
-    let identity = MetaRecord::Identity { cluster_id: "c".to_owned(), node_id: NodeId(1) };
-    state.apply_record(&identity).expect("the first record");
+    let identity = Record::Identity { cluster_id: "c".to_owned(), node_id: NodeId(1) };
+    state.apply(&identity).expect("the first record");
     for (id, name, flush) in [(1, "fsync", "1"), (2, "cached", "1000")] {
         let configs = [("flush.messages".to_owned(), Some(flush.to_owned()))].into();
-        let command =
-            MetaCommand::CreateTopic(NewTopic { configs, ..NewTopic::with_defaults(name) });
-        state.execute_with_id(&command, TopicId([id; 16])).expect("valid");
+        let command = Command::CreateTopic(NewTopic { configs, ..NewTopic::with_defaults(name) });
+        state.execute(&command, TopicId([id; 16])).expect("valid");
     }
     let (mut bases, mut reasons) = (BTreeSet::new(), BTreeSet::new());
     for number in (0..STATES).step_by(step) {

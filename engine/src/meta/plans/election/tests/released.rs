@@ -48,7 +48,7 @@ impl Released<'_> {
             return;
         }
         let clean = extension.or(complete);
-        let is_forced = is_planted(AnyBug::ElectWhenAllAreEmpty)
+        let is_forced = is_planted(Bug::ElectWhenAllAreEmpty)
             && state.replicas.iter().all(|node| state.emptied.contains(node));
         let responding = &self.logs.responding;
         let may_lose = (self.allows_unclean || is_forced)
