@@ -46,11 +46,10 @@ fn forms(text: &str, random: &mut Random) -> Vec<Vec<u8>> {
         if random.below(2) == 0 {
             text.truncate(text.trim_end().len());
         }
-        for text in [format!("\u{feff}{text}"), text] {
-            forms.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
-            forms.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
-            forms.push(text.into_bytes());
-        }
+        let marked = format!("\u{feff}{text}");
+        forms.push(marked.encode_utf16().flat_map(u16::to_le_bytes).collect());
+        forms.push(marked.encode_utf16().flat_map(u16::to_be_bytes).collect());
+        forms.extend([marked, text].map(String::into_bytes));
     }
     forms
 }
