@@ -111,12 +111,14 @@ const HOMES: &[(&str, &[&str])] = &[
     ("prost_reflect", &["formats/src/protobuf/"]),
     ("regex_syntax", &["formats/src/json_schema/invent.rs"]),
     ("boon", &["formats/src/json_schema/"]),
-    ("serde", &["bench/src/", "formats/src/", "net/src/registry/"]),
+    ("serde", &["bench/src/", "formats/src/", "net/src/registry/", "tools/src/json.rs"]),
     (
         "serde_json",
         &[
             "tools/src/logging/",
+            "tools/src/json.rs",
             "tools/src/places.rs",
+            "tools/src/transactions/rows.rs",
             "tools/src/schemas/",
             "tools/src/mirror/schemas.rs",
             "formats/src/",
@@ -144,15 +146,16 @@ const HOMES: &[(&str, &[&str])] = &[
     ),
     ("log_facade", &["engine/src/notice.rs", "tools/src/logging/"]),
     (
-        "humantime",
+        "jiff",
         &[
             "engine/src/text/units.rs",
             "formats/src/json_schema/invent.rs",
-            "tools/src/logging/",
-            "tools/src/tier/",
+            "bench/src/templates/placeholder.rs",
+            "tools/src/groups/iso8601.rs",
+            "tools/src/logging/tests.rs",
         ],
     ),
-    ("csv", &["tools/src/csv_rows.rs", "bench/src/report/", "bench/src/templates/table.rs"]),
+    ("csv", &["bench/src/csv_rows.rs", "bench/src/report/"]),
     ("signal_hook", &["tools/src/signal.rs"]),
     ("indicatif", &["tools/src/cluster/"]),
     (

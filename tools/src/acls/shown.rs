@@ -66,12 +66,12 @@ pub fn listing<'a>(output: &mut Output, acls: impl Iterator<Item = &'a Acl>) -> 
 /// One ACL as JSON.
 pub fn object(acl: &Acl) -> Json {
     Json::Object(vec![
-        ("resource_type", Json::Text(constant(acl.kind.name()))),
+        ("resource_type", Json::from(constant(acl.kind.name()))),
         ("name", (*acl.name).into()),
-        ("pattern_type", Json::Text(constant(acl.pattern.name()))),
+        ("pattern_type", Json::from(constant(acl.pattern.name()))),
         ("principal", (*acl.entry.principal).into()),
         ("host", (*acl.entry.host).into()),
-        ("operation", Json::Text(constant(acl.entry.operation.name()))),
-        ("permission_type", Json::Text(constant(acl.entry.permission.name()))),
+        ("operation", Json::from(constant(acl.entry.operation.name()))),
+        ("permission_type", Json::from(constant(acl.entry.permission.name()))),
     ])
 }

@@ -14,7 +14,7 @@ use super::{
     disk_moves::DiskPlan,
     disk_planner::DiskMeasure,
     layout::{Assignment, Layout, Partition, Sizes, counted, list, sizes_on, some_names, weights},
-    moves::{Moving, Plan, number},
+    moves::{Moving, Plan},
     planner::Planner,
     rooms::Rooms,
     shard_map::{ShardMap, read_loads},
@@ -107,7 +107,7 @@ impl Balance {
             return self.print_verdict(elected, &short);
         }
         let mut fields =
-            vec![("dry_run", dry_run.into()), ("moves", plan.json()), ("elected", number(elected))];
+            vec![("dry_run", dry_run.into()), ("moves", plan.json()), ("elected", elected.into())];
         fields.extend(shifts.map(|all| ("brokers", all.iter().map(shift_json).collect())));
         fields.extend(by_load.map(|it| ("brokers", it.json())));
         fields.push(("log_dir_moves", disks.json()));
@@ -243,11 +243,7 @@ fn print_shifts(shifts: &[Shift]) -> Outcome {
 }
 
 fn shift_json(&(id, [before, after]): &Shift) -> Json {
-    Json::Object(vec![
-        ("id", id.into()),
-        ("bytes", number(before)),
-        ("planned_bytes", number(after)),
-    ])
+    Json::Object(vec![("id", id.into()), ("bytes", before.into()), ("planned_bytes", after.into())])
 }
 
 /// Makes the first replica lead where it can, among the partitions that `includes` accepts. Returns

@@ -102,7 +102,7 @@ impl LoadPlan {
 
 #[expect(clippy::cast_possible_truncation, reason = "a share is at most 1")]
 fn per_mille(share: f64) -> Json {
-    Json::Number((share * 1_000.0).round() as i64)
+    Json::from((share * 1_000.0).round() as i64)
 }
 
 /// The rate of each partition at its leader.

@@ -9,7 +9,6 @@ use super::{
     disk_planner::{self, DiskMeasure, DiskMove},
     disks::Disks,
     layout::{Assignment, Layout, POLL, Partition, counted, name, some_names},
-    moves::number,
     throttle,
 };
 use crate::{
@@ -76,7 +75,7 @@ impl DiskPlan {
                 ("broker", broker.into()),
                 ("from", it.from.as_str().into()),
                 ("to", it.to.as_str().into()),
-                ("bytes", number(it.bytes)),
+                ("bytes", it.bytes.into()),
             ])
         };
         self.moves().map(of).collect()

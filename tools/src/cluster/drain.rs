@@ -10,7 +10,6 @@ use millrace_net::client::admin::Admin;
 use super::{
     balance::elect_preferred,
     layout::{Layout, Partition, counted, name, set_listed, some_names},
-    moves::number,
 };
 use crate::{bootstrap::Administration, failure::Outcome, json::Json, output::Output};
 
@@ -89,7 +88,7 @@ impl Drain {
             return Json::Object(vec![
                 ("broker", self.broker.into()),
                 ("dry_run", self.dry_run.into()),
-                ("moved", number(moved)),
+                ("moved", moved.into()),
                 ("still_leads", stay),
             ])
             .print();

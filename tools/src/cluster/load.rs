@@ -7,7 +7,6 @@ use millrace_net::client::admin::{ClientLoad, ReplicaLoad, ShardLoad};
 
 use super::{
     layout::{Layout, list},
-    moves::number,
     shard_map::read_loads,
 };
 use crate::{
@@ -201,9 +200,9 @@ fn clients_table(shards: &[Shard<'_>]) -> Table {
 
 fn with_rate(mut fields: Vec<(&'static str, Json)>, rate: Work) -> Json {
     fields.extend([
-        ("requests_per_second", number(rate.requests)),
-        ("bytes_in_per_second", number(rate.bytes_in)),
-        ("bytes_out_per_second", number(rate.bytes_out)),
+        ("requests_per_second", rate.requests.into()),
+        ("bytes_in_per_second", rate.bytes_in.into()),
+        ("bytes_out_per_second", rate.bytes_out.into()),
     ]);
     Json::Object(fields)
 }
@@ -224,9 +223,9 @@ fn json(layout: &Layout, shard: &Shard<'_>) -> Json {
     };
     let fields = vec![
         ("broker", shard.broker.into()),
-        ("shard", number(shard.load.shard)),
-        ("cpu_percent", number(shard.load.cpu_percent)),
-        ("connections", number(shard.load.connections)),
+        ("shard", shard.load.shard.into()),
+        ("cpu_percent", shard.load.cpu_percent.into()),
+        ("connections", shard.load.connections.into()),
         ("replicas", shard.load.replicas.iter().map(replica).collect()),
         ("clients", shard.load.clients.iter().map(client).collect()),
     ];

@@ -33,7 +33,7 @@ mod shard_map;
 mod status;
 mod throttle;
 
-pub use self::{layout::counted, moves::number};
+pub use self::layout::counted;
 use clap::{Args, Subcommand};
 use millrace_net::client::cluster::Broker;
 

@@ -101,9 +101,9 @@ impl Plan {
             Json::Object(vec![
                 ("topic", (&*id.0).into()),
                 ("partition", id.1.into()),
-                ("from", ids(from)),
-                ("to", ids(to)),
-                ("bytes", number(*bytes)),
+                ("from", from[..].into()),
+                ("to", to[..].into()),
+                ("bytes", (*bytes).into()),
             ])
         };
         self.moves.iter().map(of).collect()
@@ -129,14 +129,6 @@ impl Plan {
         }
         output.flush()
     }
-}
-
-pub fn ids(brokers: &[i32]) -> Json {
-    brokers.iter().map(|id| Json::from(*id)).collect()
-}
-
-pub fn number(count: impl TryInto<i64>) -> Json {
-    count.try_into().ok().into()
 }
 
 /// Starts moving the partitions, unless their replicas have changed since `layout`, on which the

@@ -5,10 +5,7 @@ use std::{collections::BTreeSet, path::Path};
 use millrace_engine::text::FileKind;
 use serde_json::Value;
 
-use super::{
-    layout::{Assignment, Partition, name},
-    moves::ids,
-};
+use super::layout::{Assignment, Partition, name};
 use crate::{
     failure::{Failure, Outcome},
     json::Json,
@@ -96,7 +93,7 @@ pub fn format(assignment: &Assignment) -> String {
         Json::Object(vec![
             ("topic", (&**topic).into()),
             ("partition", (*partition).into()),
-            ("replicas", ids(replicas)),
+            ("replicas", replicas[..].into()),
             ("log_dirs", replicas.iter().map(|_| Json::from(ANY)).collect()),
         ])
     });

@@ -11,7 +11,7 @@ use millrace_net::client::{
 use super::{
     Query,
     layout::{Layout, Sizes, counted, list, name},
-    moves::{ids, number, progress},
+    moves::progress,
     quorum::is_reachable,
 };
 use crate::{failure::Outcome, gaps::Gaps, json::Json, output::Output, table::Table};
@@ -204,18 +204,18 @@ impl Status {
             Json::Object(vec![
                 ("topic", (&*id.0).into()),
                 ("partition", id.1.into()),
-                ("adding", ids(&moving.adding)),
-                ("removing", ids(&moving.removing)),
-                ("copied_bytes", number(done)),
-                ("total_bytes", number(needed)),
+                ("adding", moving.adding[..].into()),
+                ("removing", moving.removing[..].into()),
+                ("copied_bytes", done.into()),
+                ("total_bytes", needed.into()),
             ])
         });
         Json::Object(vec![
             ("cluster_id", layout.cluster_id.as_str().into()),
             ("controller", self.leader().into()),
-            ("partitions", number(layout.partitions.len())),
-            ("under_replicated", number(short)),
-            ("offline", number(offline)),
+            ("partitions", layout.partitions.len().into()),
+            ("under_replicated", short.into()),
+            ("offline", offline.into()),
             ("nodes", self.rows().iter().map(Row::json).collect()),
             ("reassignments", moves.collect()),
             ("protocol_level", self.protocol.as_ref().map(|it| i32::from(it.level)).into()),
@@ -259,9 +259,9 @@ impl Row {
             ("drained", self.is_drained.into()),
             ("decommissioned", self.is_decommissioned.into()),
             ("quorum", self.role.into()),
-            ("leaders", number(self.leaders)),
-            ("replicas", number(self.replicas)),
-            ("bytes", self.bytes.map(number).into()),
+            ("leaders", self.leaders.into()),
+            ("replicas", self.replicas.into()),
+            ("bytes", self.bytes.into()),
         ])
     }
 }

@@ -27,7 +27,8 @@ pub fn print(record: &RecordView<'_>, out: &mut Vec<u8>) {
     ];
     let key = vec![("type", version(record.key).into()), ("data", Json::Object(place))];
     let value = value.map(|value| object(&value, version(record.value)));
-    let line = Json::Object(vec![("key", Json::Object(key)), ("value", value.into())]);
+    let line =
+        Json::Object(vec![("key", Json::Object(key)), ("value", value.unwrap_or(Json::NULL))]);
     out.extend_from_slice(format!("{line}\n").as_bytes());
 }
 

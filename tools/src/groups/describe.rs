@@ -247,7 +247,7 @@ fn tasks_object(tasks: &Tasks) -> Json {
     Json::Object(vec![
         ("role", tasks.role.into()),
         ("subtopology", tasks.subtopology.as_str().into()),
-        ("partitions", tasks.partitions.iter().copied().map(Json::from).collect()),
+        ("partitions", tasks.partitions[..].into()),
     ])
 }
 

@@ -106,14 +106,13 @@ impl Check {
 
     fn print(&self, names: Vec<String>, report: &Report) -> Outcome {
         if self.json {
-            let list = |lines: &[String]| lines.iter().map(|it| Json::from(it.as_str())).collect();
             let fields = [
                 ("topics", &names),
                 ("problems", &report.problems),
                 ("warnings", &report.warnings),
                 ("users_to_create", &report.users),
             ];
-            Json::Object(fields.map(|(name, lines)| (name, list(lines))).to_vec()).print()?;
+            Json::Object(fields.map(|(name, lines)| (name, lines[..].into())).to_vec()).print()?;
         } else {
             let mut output = Output::new();
             output.escaped_line(&format!("Topics ({}): {}", names.len(), some_of(&names)))?;

@@ -9,7 +9,6 @@ mod submit;
 pub mod worker;
 
 use clap::{Args, Subcommand};
-use millrace_engine::text::is_control;
 use millrace_net::client::registry::escape;
 use serde_json::{Value, json};
 
@@ -25,6 +24,7 @@ pub use self::{
 };
 use crate::{
     failure::{Failure, Outcome},
+    json::printable,
     output::Output,
     table::Table,
 };
@@ -275,18 +275,6 @@ pub fn unsupported_in(subject: &str, version: &Value) -> Option<String> {
         _ if subject.starts_with(":.") => Some(format!("the context of {subject}")),
         found => found.map(|it| format!("the {} of {subject}", it.1)),
     }
-}
-
-/// JSON in which nothing acts on a terminal. Such characters can only be in its strings.
-fn printable(json: &str) -> String {
-    let mut text = String::with_capacity(json.len());
-    for letter in json.chars() {
-        match is_control(letter) {
-            true => text.push_str(&format!("\\u{:04x}", u32::from(letter))),
-            false => text.push(letter),
-        }
-    }
-    text
 }
 
 fn print_json(json: &Value) -> Outcome {

@@ -4,7 +4,6 @@ use millrace_engine::tier::{Backup, TopicSurvey};
 
 use super::time_text;
 use crate::{
-    cluster::number,
     failure::Outcome,
     json::Json,
     output::Output,
@@ -15,12 +14,12 @@ pub(super) fn topic_json(topic: &TopicSurvey) -> Json {
     Json::Object(vec![
         ("topic", topic.name.as_str().into()),
         ("tiered", topic.is_tiered.into()),
-        ("end_offsets", topic.ends.iter().map(|end| Json::from(*end)).collect()),
-        ("offsets", number(topic.offsets)),
-        ("bytes", number(topic.bytes)),
-        ("lost_offsets_at_least", number(topic.lost_offsets)),
-        ("unreadable_offsets", number(topic.unreadable_offsets)),
-        ("last_upload_ms", topic.last_upload_ms.map_or(Json::Null, Json::from)),
+        ("end_offsets", topic.ends[..].into()),
+        ("offsets", topic.offsets.into()),
+        ("bytes", topic.bytes.into()),
+        ("lost_offsets_at_least", topic.lost_offsets.into()),
+        ("unreadable_offsets", topic.unreadable_offsets.into()),
+        ("last_upload_ms", topic.last_upload_ms.into()),
     ])
 }
 

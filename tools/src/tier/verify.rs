@@ -5,7 +5,7 @@ use millrace_engine::tier::{self, Verification};
 
 use super::BucketSettings;
 use crate::{
-    cluster::{counted, number},
+    cluster::counted,
     failure::{Failure, Outcome},
     json::Json,
     output::Output,
@@ -54,17 +54,16 @@ impl Verify {
 }
 
 fn json(found: &Verification) -> Json {
-    let list = |lines: &[String]| lines.iter().map(|line| Json::from(line.as_str())).collect();
     Json::Object(vec![
-        ("partitions", number(found.partitions)),
-        ("objects", number(found.objects)),
-        ("bytes", number(found.bytes)),
-        ("faults", list(&found.faults)),
-        ("orphans", list(&found.orphans)),
-        ("unexplained", list(&found.unexplained)),
-        ("pending_objects", number(found.pending_objects)),
-        ("deleted_folders", list(&found.deleted_folders)),
-        ("unknown_folders", list(&found.unknown_folders)),
+        ("partitions", found.partitions.into()),
+        ("objects", found.objects.into()),
+        ("bytes", found.bytes.into()),
+        ("faults", found.faults[..].into()),
+        ("orphans", found.orphans[..].into()),
+        ("unexplained", found.unexplained[..].into()),
+        ("pending_objects", found.pending_objects.into()),
+        ("deleted_folders", found.deleted_folders[..].into()),
+        ("unknown_folders", found.unknown_folders[..].into()),
     ])
 }
 

@@ -194,13 +194,12 @@ impl Describe {
 
 /// What JSON says of every topic.
 pub(super) fn of_topic(topic: &TopicInfo) -> Vec<(&'static str, Json)> {
-    let count = |count: usize| Json::from(i64::try_from(count).ok());
     vec![
         ("topic", topic.name.as_str().into()),
         ("topic_id", uuid_text(&topic.topic_id.0).as_str().into()),
         ("internal", topic.internal.into()),
-        ("partition_count", count(topic.partitions.len())),
-        ("replication_factor", count(topic.partitions.first().map_or(0, |it| it.replicas.len()))),
+        ("partition_count", topic.partitions.len().into()),
+        ("replication_factor", topic.partitions.first().map_or(0, |it| it.replicas.len()).into()),
     ]
 }
 
@@ -232,19 +231,18 @@ fn election_columns(election: &Leaderless) -> String {
 }
 
 fn partition_object(partition: &PartitionInfo, election: Option<&Leaderless>) -> Json {
-    let nodes = |ids: &[i32]| ids.iter().copied().map(Json::from).collect();
     let mut fields = vec![
         ("partition", partition.partition.into()),
         ("leader", (partition.leader >= 0).then_some(partition.leader).into()),
-        ("replicas", nodes(&partition.replicas)),
-        ("isr", nodes(&partition.isr)),
+        ("replicas", partition.replicas[..].into()),
+        ("isr", partition.isr[..].into()),
     ];
     if let Some(election) = election {
-        fields.push(("elr", nodes(&election.eligible)));
-        fields.push(("last_known_elr", nodes(&election.last_known_eligible)));
+        fields.push(("elr", election.eligible[..].into()));
+        fields.push(("last_known_elr", election.last_known_eligible[..].into()));
     }
     if let Some(wait) = election.and_then(|it| it.wait.as_ref()) {
-        fields.push(("waits_for", nodes(&wait.brokers)));
+        fields.push(("waits_for", wait.brokers[..].into()));
         fields.push(("verdict", wait.text.as_str().into()));
     }
     Json::Object(fields)

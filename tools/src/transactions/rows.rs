@@ -1,6 +1,7 @@
 //! Results as JSON, or as the tab-separated tables of `kafka-transactions.sh`.
 
 use millrace_engine::text::escape_controls;
+use serde_json::Value;
 
 use crate::{failure::Outcome, json::Json, output::Output};
 
@@ -37,12 +38,12 @@ fn lines<const N: usize>(columns: [Column; N], rows: &[[Json; N]]) -> Vec<String
 
 fn cell(value: &Json) -> String {
     match value {
-        Json::Null => "None".to_owned(),
-        Json::Text(text) => escape_controls(text).into_owned(),
+        Json::Plain(Value::Null) => "None".to_owned(),
+        Json::Plain(Value::String(text)) => escape_controls(text).into_owned(),
         Json::List(values) => values.iter().map(cell).collect::<Vec<_>>().join(","),
         // A topic and a partition.
         Json::Object(fields) => fields.iter().map(|it| cell(&it.1)).collect::<Vec<_>>().join("-"),
-        Json::Bool(_) | Json::Number(_) => value.to_string(),
+        Json::Plain(_) => value.to_string(),
     }
 }
 
@@ -52,7 +53,7 @@ mod tests {
 
     #[test]
     fn cells_are_padded_and_a_tab_in_a_name_is_escaped() {
-        let lines = lines([("Id", "id"), ("Start", "start")], &[["a\tb".into(), Json::Null]]);
+        let lines = lines([("Id", "id"), ("Start", "start")], &[["a\tb".into(), Json::NULL]]);
         assert_eq!(lines, ["Id  \tStart\t", "a\\tb\tNone \t"]);
     }
 }

@@ -62,7 +62,7 @@ impl Finding {
             recommended: recommended.into(),
             reason,
             changes: Vec::new(),
-            measurement: Json::Null,
+            measurement: Json::NULL,
         }
     }
 

@@ -15,10 +15,7 @@ use clap::Args;
 use diagnosis::{Diagnosis, Problem};
 use survey::{Survey, Surveyor};
 
-use super::{
-    layout::{counted, name},
-    moves::number,
-};
+use super::layout::{counted, name};
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
@@ -137,17 +134,17 @@ fn json(survey: Option<&Survey>, diagnosis: &Diagnosis) -> Json {
             ("kind", it.kind.into()),
             ("message", it.message.as_str().into()),
             ("advice", it.advice.as_str().into()),
-            ("nodes", it.nodes.iter().map(|id| Json::from(*id)).collect()),
-            ("partitions", it.partitions.iter().map(|id| Json::Text(name(id))).collect()),
+            ("nodes", it.nodes.iter().copied().map(Json::from).collect()),
+            ("partitions", it.partitions.iter().map(|id| Json::from(name(id))).collect()),
         ])
     };
     let layout = survey.map(|it| &it.layout);
     Json::Object(vec![
         ("healthy", diagnosis.problems().is_empty().into()),
         ("cluster_id", layout.map(|it| it.cluster_id.as_str()).into()),
-        ("brokers", layout.map(|it| number(it.nodes.len())).into()),
-        ("partitions", layout.map(|it| number(it.partitions.len())).into()),
+        ("brokers", layout.map(|it| it.nodes.len()).into()),
+        ("partitions", layout.map(|it| it.partitions.len()).into()),
         ("problems", diagnosis.problems().iter().map(problem).collect()),
-        ("notes", diagnosis.notes().iter().cloned().map(Json::Text).collect()),
+        ("notes", diagnosis.notes().iter().cloned().map(Json::from).collect()),
     ])
 }

@@ -53,7 +53,7 @@ pub fn check(host: &Host, directory: &Path) -> Finding {
     );
     let micros = |time: Duration| Json::from(i64::try_from(time.as_micros()).ok());
     finding.found(Status::Note.unless(p99 <= FSYNC_SLOW), current).measured(Json::Object(vec![
-        ("samples", i64::try_from(count).ok().into()),
+        ("samples", count.into()),
         ("p50_us", micros(p50)),
         ("p99_us", micros(p99)),
         ("max_us", micros(max)),
