@@ -14,6 +14,7 @@ mod calendar;
 pub mod cleanup;
 pub mod compare;
 mod compression;
+pub mod csv_rows;
 mod delivery;
 pub mod hosts;
 pub mod kafka;

@@ -13,7 +13,6 @@ mod cluster;
 mod command_line;
 mod configs;
 mod consume;
-mod csv_rows;
 mod daemon;
 mod dev_cluster;
 mod failure;

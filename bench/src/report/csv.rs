@@ -1,6 +1,7 @@
 //! The figures as a table for spreadsheets: a line for each target, with the names of `result.json`
 //! and `_` between its levels. What is missing is empty, and no text can become a formula.
 
+use csv::{Terminator, WriterBuilder};
 use millrace_engine::text::csv_cell;
 
 use super::{backlog, faults::gap_us, sweep, target_view::TargetView};
@@ -35,15 +36,15 @@ pub fn render_csv(runs: &[RunResult]) -> String {
             .collect::<Vec<_>>()
     };
     let rows: Vec<_> = views.iter().map(with_faults).collect();
-    let line = |cells: &mut dyn Iterator<Item = String>| {
-        let cells: Vec<String> = cells.collect();
-        cells.join(",") + "\r\n"
-    };
-    let names =
-        rows.first().map(|row| line(&mut row.iter().map(|(name, _)| quoted(&csv_cell(name)))));
-    let lines =
-        rows.iter().map(|row| line(&mut row.iter().map(|(_, value)| quoted(&csv_cell(value)))));
-    names.into_iter().chain(lines).collect()
+    let mut writer =
+        WriterBuilder::new().flexible(true).terminator(Terminator::CRLF).from_writer(Vec::new());
+    let names = rows.first().map(|row| Vec::from_iter(row.iter().map(|(name, _)| name)));
+    let values = rows.iter().map(|row| Vec::from_iter(row.iter().map(|(_, value)| value)));
+    for cells in names.into_iter().chain(values) {
+        let cells = cells.into_iter().map(|it| csv_cell(it).into_owned());
+        writer.write_record(cells).expect("the table is written to memory");
+    }
+    String::from_utf8_lossy(&writer.into_inner().unwrap_or_default()).into_owned()
 }
 
 fn row(view: &TargetView<'_>) -> Vec<(String, String)> {
@@ -180,12 +181,4 @@ fn backlog_reads(target: &TargetResult, repetitions: usize) -> Vec<(String, Stri
         })
     });
     medians.into_iter().filter(|_| repetitions > 0).chain(each).collect()
-}
-
-/// A cell by RFC 4180: what would end it makes quotation marks necessary.
-fn quoted(cell: &str) -> String {
-    if !cell.contains([',', '"', '\n', '\r']) {
-        return cell.to_owned();
-    }
-    format!("\"{}\"", cell.replace('"', "\"\""))
 }

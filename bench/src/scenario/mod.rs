@@ -302,6 +302,9 @@ pub struct Scenario {
     /// The rows for {{csv COLUMN}}, which the records get in turn
     #[arg(long, value_name = "FILE", help_heading = APPLICATION)]
     pub csv_file: String,
+    /// The separator of --csv-file: ',', ';', '|' or tab [default: ,]
+    #[arg(long, value_name = "CHAR", help_heading = APPLICATION)]
+    pub csv_separator: String,
     /// Encode the values with this schema of the registry; without a template they are generated
     #[arg(long, value_name = "SUBJECT[:VERSION]", help_heading = APPLICATION)]
     pub schema: String,
@@ -381,6 +384,7 @@ const DEFAULTS: Scenario = Scenario {
     key_template: String::new(),
     value_template: String::new(),
     csv_file: String::new(),
+    csv_separator: String::new(),
     schema: String::new(),
     key_schema: String::new(),
     message: String::new(),

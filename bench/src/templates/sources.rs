@@ -6,7 +6,7 @@ use millrace_engine::text::{self, FileKind, escape_controls};
 use millrace_net::client::error::{ClientError, Result};
 
 use super::{Place, table::Table, template::columns};
-use crate::{scenario::Scenario, settings::setting};
+use crate::{csv_rows::Separator, scenario::Scenario, settings::setting};
 
 /// The template of a key or a header that only carries the unique value.
 const UNIQUE: &str = "{{uuid}}";
@@ -84,17 +84,22 @@ impl Sources {
         }
         wanted.sort_unstable();
         wanted.dedup();
-        Ok(Self { key, value, headers, table: table(&load.csv_file, &wanted)? })
+        Ok(Self { key, value, headers, table: table(load, &wanted)? })
     }
 }
 
-fn table(file: &str, wanted: &[String]) -> Result<Table> {
+fn table(load: &Scenario, wanted: &[String]) -> Result<Table> {
+    let file = load.csv_file.as_str();
+    let separator = match load.csv_separator.as_str() {
+        "" => Separator::COMMA,
+        name => name.parse().map_err(|why: String| refusal("--csv-separator", &why))?,
+    };
     let wanted = Vec::from_iter(wanted.iter().map(String::as_str));
     match (file, wanted.first()) {
         ("", None) => Ok(Table::default()),
         ("", Some(name)) => Err(refusal(&format!("{{{{csv {name}}}}}"), "pass --csv-file FILE")),
         (_, None) => Err(refusal("--csv-file", "no template has a column, such as {{csv NAME}}")),
-        _ => Table::parse(&read("--csv-file", file, FileKind::Csv)?, &wanted)
+        _ => Table::parse(&read("--csv-file", file, FileKind::Csv)?, separator, &wanted)
             .map_err(|why| refusal(&format!("--csv-file {file}"), &why)),
     }
 }

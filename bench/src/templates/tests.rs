@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::*;
+use crate::csv_rows::Separator;
+
+const COMMA: Separator = Separator::COMMA;
 
 fn render(text: &str, table: &Table, index: u64) -> std::result::Result<String, String> {
     let mut draw = draw(Identity::new(7), 1, index);
@@ -60,7 +63,7 @@ fn each_placeholder_gives_its_kind_of_value() {
 fn json_stays_valid_whatever_a_cell_holds_and_other_text_is_not_escaped() {
     let cell = "a \"b\" \\ \n\t\u{1} é {{seq}}";
     let file = format!("text,flag\n\"{}\",TRUE\n", cell.replace('"', "\"\""));
-    let table = Table::parse(&file, &["text", "flag"]).expect("a table");
+    let table = Table::parse(&file, COMMA, &["text", "flag"]).expect("a table");
     let text = r#"{"a\"": "<{{csv text}}>", "b": {{csv flag}}, "c": {"d": {{uuid}}}}"#;
     let json: Value = serde_json::from_str(&render(text, &table, 0).expect(text)).expect("JSON");
     assert_eq!((&json["a\""], &json["b"]), (&format!("<{cell}>").into(), &true.into()));
@@ -70,7 +73,8 @@ fn json_stays_valid_whatever_a_cell_holds_and_other_text_is_not_escaped() {
 
 #[test]
 fn a_mistake_in_a_template_is_named_with_its_line() {
-    let table = Table::parse("price;zip\n1;2\n12,50;007\n", &["price", "zip"]).expect("a table");
+    let table =
+        Table::parse("price,zip\n1,2\n\"12,50\",007\n", COMMA, &["price", "zip"]).expect("a table");
     for (text, cause) in [
         ("a\n{{seq", "line 2: a placeholder lacks"),
         ("[ { \"a\": 1, } ]", "does not give valid JSON"),
@@ -88,18 +92,20 @@ fn a_mistake_in_a_template_is_named_with_its_line() {
 
 #[test]
 fn a_table_is_read_as_people_save_it() {
-    let column = |text: &str| {
-        let table = Table::parse(text, &["name"])?;
+    let column = |text: &str, separator: &str| {
+        let table = Table::parse(text, separator.parse()?, &["name"])?;
         Ok::<_, String>(Vec::from_iter(table.column("name").map(|it| it.1)).join("/"))
     };
-    for text in [
-        "id,name\n1,Ann\n2,\"Bob, Jr.\"\n",
-        "sep=;\nid;Name;\n1;Ann;\n;;\n2;Bob, Jr.;",
-        "Customers\n\nid\t name \n1\tAnn\nid\t name \n2\tBob, Jr.\n",
-        "name|id\nAnn|1\nBob, Jr.|2\n",
-        "name\nAnn\nBob, Jr.\n",
+    for (text, separator) in [
+        ("id,name\n1,Ann\n2,\"Bob, Jr.\"\n", ","),
+        ("sep=;\nid;Name;\n1;Ann;\n;;\n2;Bob, Jr.;", ";"),
+        ("Customers\n\nid\t name \n1\tAnn\nid\t name \n2\tBob, Jr.\n", "tab"),
+        ("name|id\nAnn|1\nBob, Jr.|2\n", "|"),
+        ("name\nAnn\nBob, Jr.\n", ";"),
     ] {
-        assert_eq!(column(text).as_deref(), Ok("Ann/Bob, Jr."), "{text}");
+        assert_eq!(column(text, separator).as_deref(), Ok("Ann/Bob, Jr."), "{text}");
+        let is_named = column(text, ",").is_err_and(|it| it.contains("pass --csv-separator"));
+        assert_eq!(is_named, separator != ",", "{text}");
     }
     for (text, cause) in [
         ("id,nmae\n1,a\n", "no header has the columns name"),
@@ -109,7 +115,8 @@ fn a_table_is_read_as_people_save_it() {
         ("id,name\n1,\"a\n2,b\n", "line 2: a quote is not closed"),
         ("name,name\n1,a\n", "two columns"),
     ] {
-        assert!(column(text).is_err_and(|it| it.contains(cause)), "{text}: {:?}", column(text));
+        let read = column(text, ",");
+        assert!(read.as_ref().is_err_and(|it| it.contains(cause)), "{text}: {read:?}");
     }
 }
 
@@ -122,7 +129,8 @@ fn no_text_makes_a_template_or_a_table_panic() {
     for _ in 0..20_000 {
         let text =
             String::from_iter((0..random.below(9)).map(|_| pieces[random.below(pieces.len())]));
-        let table = Table::parse(&text, &["a"]).or_else(|_| Table::parse("a\n1", &["a"]));
+        let table =
+            Table::parse(&text, COMMA, &["a"]).or_else(|_| Table::parse("a\n1", COMMA, &["a"]));
         let is_known = template::columns(&text).is_ok_and(|it| it.iter().all(|it| it == "a"));
         accepted += u32::from(is_known && render(&text, &table.expect("a table"), 5).is_ok());
     }

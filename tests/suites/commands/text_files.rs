@@ -21,15 +21,15 @@ use millrace_tests::{
 const SEED: u64 = 22;
 
 /// The number of forms that [`saved`] has.
-const FORMS: usize = 6 * 3;
+const FORMS: usize = 4 * 3;
 
-/// `text` in one of six encodings, with one of three line ends.
+/// `text` in one of four encodings, with one of three line ends.
 fn saved(text: &str, form: usize) -> Vec<u8> {
     let text = text.replace('\n', ["\n", "\r\n", "\r"][form % 3]);
-    let text = if form / 3 % 2 == 1 { format!("\u{feff}{text}") } else { text };
-    match form / 6 {
-        0 => text.into_bytes(),
-        1 => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+    let text = if form / 3 > 0 { format!("\u{feff}{text}") } else { text };
+    match form / 3 {
+        0 | 1 => text.into_bytes(),
+        2 => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
         _ => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
     }
 }
@@ -85,8 +85,8 @@ fn properties_are_the_same_in_every_form() {
             let separator = pick(&mut random, &["=", " = ", ":", "\t", "=\\\n  "]);
             text += &format!("{name}{separator}{value}\n");
         }
-        let latin1 = text.chars().map(|it| u8::try_from(it).expect("Latin-1")).collect();
-        let gbk_comment = [text.as_bytes(), b"# \xb6\xa9\xd5\x5c"].concat();
+        let latin1: Vec<_> = text.chars().map(|it| u8::try_from(it).expect("Latin-1")).collect();
+        let gbk_comment = [&latin1[..], b"# \xb6\xa9\xd5\x5c\xc2\xa9\n# \xc2\xa9"].concat();
         let forms = (0..FORMS).map(|form| saved(&text, form));
         for bytes in forms.chain([latin1, gbk_comment, text.trim_end().into()]) {
             let decoded = text::decode(&bytes, FileKind::Properties).expect("text");
@@ -98,8 +98,7 @@ fn properties_are_the_same_in_every_form() {
 }
 
 /// The offsets of the group `g` as CSV in a random dialect.
-fn offsets_csv(random: &mut Random, offsets: [u64; 3]) -> String {
-    let separator = pick(random, &[",", ";", "\t", ", "]);
+fn offsets_csv(random: &mut Random, separator: &str, offsets: [u64; 3]) -> String {
     let quote = pick(random, &["", "\""]);
     let (order, header) = pick(
         random,
@@ -129,8 +128,14 @@ fn offsets_in_csv_are_the_same_in_every_form() {
     let (broker, mut random) = (start(), Random::new(SEED));
     for form in (0..FORMS).cycle().take(3 * FORMS) {
         let offsets = [(); 3].map(|()| random.between(0, 2000));
-        let text = offsets_csv(&mut random, offsets);
-        let (printed, said) = reset(&broker, &["--group", "g", "--dry-run"], &saved(&text, form));
+        let separator = pick(&mut random, &[",", ";", "\t", ", ", "|"]);
+        let text = offsets_csv(&mut random, separator, offsets);
+        let flags = ["--group", "g", "--dry-run", "--csv-separator", &separator[..1]];
+        if !separator.starts_with(',') {
+            let (printed, said) = reset(&broker, &flags[..3], &saved(&text, form));
+            assert!(printed.is_none() && said.contains("pass --csv-separator"), "{text:?}: {said}");
+        }
+        let (printed, said) = reset(&broker, &flags, &saved(&text, form));
         let [first, second, third] = offsets;
         let expected = format!("orders,0,{first}\norders,1,{second}\norders,2,{third}\n");
         assert_eq!(printed, Some(expected), "form {form} of {text:?}: {said}");
@@ -146,11 +151,10 @@ fn no_row_of_offsets_is_dropped_silently() {
     let committed = admin.group_offsets("g").expect("it answers");
     assert_eq!(committed.values().map(|it| it.offset).collect::<Vec<_>>(), [1500, 20, 7]);
     let flags = ["--group", "g", "--dry-run", "--topic", "orders"];
-    for file in ["\u{feff}orders,0,1500\r\norders,1,20\r\n", "orders;0;1500\r\norders;1;20\r\n"] {
-        for flags in [&flags[..3], &flags] {
-            let (printed, said) = reset(&broker, flags, file.as_bytes());
-            assert_eq!(printed.as_deref(), Some("orders,0,1500\norders,1,20\n"), "{said}");
-        }
+    for flags in [&flags[..3], &flags] {
+        let file = "\u{feff}orders,0,1500\r\n\u{feff}orders,1,20\r\n";
+        let (printed, said) = reset(&broker, flags, file.as_bytes());
+        assert_eq!(printed.as_deref(), Some("orders,0,1500\norders,1,20\n"), "{said}");
     }
     let (printed, said) = reset(&broker, &flags, b"g,orders,0,1\n\nh,orders,1,2\ng,other,0,3\n");
     assert_eq!(printed.as_deref(), Some("orders,0,1\n"));
@@ -161,7 +165,8 @@ fn no_row_of_offsets_is_dropped_silently() {
         (b"topic,partition,offset\n", "no rows"),
         (b"orders,0,1\ngr\xfcn,orders,1,2", "saved:2: not UTF-8"),
         (b"Offsets of Monday\norders,0,1", "line 1: expected GROUP,TOPIC"),
-        (b"orders;0;1\n\norders;1;1.500", "line 3: the offset `1.500` is not an integer"),
+        (b"orders,0,1\n\norders,1,1.500", "line 3: the offset `1.500` is not an integer"),
+        (b"orders;0;1,500,000", "line 1: `orders;0;1` is not the name of a topic; if the file's"),
         (b"orders,0,1\norders,0,2", "line 2: duplicate partition; line 1"),
         (b"topic,partition,offset\norders,0,1,500", "line 2: 4 cells, but the header has 3"),
         (b"topic,partition,lag\norders,0,1", "line 1: the header has no column called offset"),
@@ -283,9 +288,11 @@ fn a_file_that_is_too_large_or_is_not_text_is_refused() {
     assert!(endless.contains("larger than 4 MiB"), "{endless}");
     for (bytes, expected) in [
         (&b"a=1\nPK\x03\x04\0\0"[..], "line 2: a NUL byte"),
-        (b"\xff\xfea\0\n\0b", "line 2: not valid UTF-16"),
-        (b"\xff\xfe\0\xd8a\0", "line 1: not valid UTF-16"),
-        (b"\xff\xfe\0\0a\0\0\0", "the file is UTF-32"),
+        (b"\xff\xfea\0\n\0b", "not valid UTF-16"),
+        (b"\xff\xfe\0\xd8a\0", "not valid UTF-16"),
+        (b"\xff\xfe\0\0a\0\0\0", "line 1: a NUL byte, as in binary data, UTF-32"),
+        (b"#\0\n\0", "line 1: a NUL byte, as in binary data, UTF-32, or UTF-16 without a byte"),
+        (b"password=gr\xc3\xbcn\r\n# gr\xfcn", "line 2: not UTF-8"),
     ] {
         let error = text::decode(bytes, FileKind::Properties).expect_err("not text").to_string();
         assert!(error.starts_with(expected), "{error}");

@@ -3,10 +3,10 @@
 
 use std::{collections::BTreeMap, fmt, path::Path, str::FromStr, sync::Arc};
 
-use millrace_engine::text::{FileKind, escape_controls};
+use millrace_bench::csv_rows::{self, Row, Separator};
+use millrace_engine::text::{FileKind, csv_cell, csv_cell_text, escape_controls};
 
 use crate::{
-    csv_rows::{self, Row, cell},
     failure::{Failure, Outcome},
     settings,
 };
@@ -46,17 +46,30 @@ pub fn line(group: Option<&str>, topic: &str, partition: i32, offset: i64) -> St
     format!("{group}{},{partition},{offset}", cell(topic))
 }
 
+/// `text` as a cell that [`read`] reads back exactly, and that is no formula to a spreadsheet.
+fn cell(text: &str) -> String {
+    let text = csv_cell(text);
+    let is_special = |it: char| it.is_whitespace() || matches!(it, ',' | ';' | '"' | '\u{feff}');
+    if text.contains(is_special) { csv_rows::quoted(&text) } else { text.into_owned() }
+}
+
 /// Reads a file, whose lines without a group are of `only_group`.
-pub fn read(path: &Path, only_group: Option<&str>) -> Outcome<Vec<Entry>> {
+pub fn read(path: &Path, separator: Separator, only_group: Option<&str>) -> Outcome<Vec<Entry>> {
     let text = settings::read_text("--from-file", path, FileKind::Csv)?;
-    parse(&text, only_group).map_err(|reason| {
+    parse(&text, separator, only_group).map_err(|reason| {
         Failure::line(escape_controls(&format!("--from-file {}: {reason}", path.display())))
     })
 }
 
-fn parse(text: &str, only_group: Option<&str>) -> Result<Vec<Entry>, String> {
-    let mut rows = csv_rows::rows(text)?.into_iter().peekable();
-    let at = |row: &Row, reason: String| format!("line {}: {reason}", row.line);
+fn parse(text: &str, separator: Separator, only_group: Option<&str>) -> Result<Vec<Entry>, String> {
+    let rows = csv_rows::rows(text, separator).map(|row| row.map(restored));
+    let mut rows = rows.collect::<Result<Vec<_>, _>>()?.into_iter().peekable();
+    // Excel's own hint at the separator, such as `sep=;`, is no row.
+    rows.next_if(|row| matches!(&row.cells[..], [only] if only.starts_with("sep=")));
+    let at = |row: &Row, reason: String| {
+        let advice = separator.advice(&row.cells.concat()).unwrap_or_default();
+        format!("line {}: {reason}{advice}", row.line)
+    };
     let header = rows.next_if(Columns::is_header);
     let header = header.map(|row| Columns::of(&row).map_err(|why| at(&row, why))).transpose()?;
     let (mut entries, mut lines) = (Vec::new(), BTreeMap::new());
@@ -68,6 +81,12 @@ fn parse(text: &str, only_group: Option<&str>) -> Result<Vec<Entry>, String> {
         entries.push(entry);
     }
     if entries.is_empty() { Err("the file has no rows of offsets".to_owned()) } else { Ok(entries) }
+}
+
+/// The row with the names that [`cell`] was given, and without empty cells at its end.
+fn restored(mut row: Row) -> Row {
+    while row.cells.pop_if(|cell| cell.is_empty()).is_some() {}
+    Row { cells: row.cells.iter().map(|cell| csv_cell_text(cell).into_owned()).collect(), ..row }
 }
 
 fn entry(row: &Row, header: Option<&Columns>, only_group: Option<&str>) -> Result<Entry, String> {
@@ -83,6 +102,10 @@ fn entry(row: &Row, header: Option<&Columns>, only_group: Option<&str>) -> Resul
     let group = group.or_else(|| only_group.map(str::to_owned)).ok_or(EXPECTED)?;
     if topic.is_empty() {
         return Err("the topic is missing".to_owned());
+    }
+    // Otherwise `orders;0;1,500,000` would be partition 500 of a topic.
+    if topic.contains([';', '\t', '|']) {
+        return Err(format!("`{topic:.40}` is not the name of a topic"));
     }
     Ok(Entry { line: row.line, group, place: (topic.into(), partition), offset })
 }
@@ -158,6 +181,7 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read() {
+        let parse = |text: &str, group| parse(text, Separator::COMMA, group);
         let entries = |line, group: &str| {
             Ok(vec![Entry { line, group: group.into(), place: ("t".into(), 1), offset: 5 }])
         };

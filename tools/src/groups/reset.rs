@@ -7,6 +7,7 @@ use std::{
 };
 
 use clap::Args;
+use millrace_bench::csv_rows::Separator;
 use millrace_engine::types::lean::LeanCollect;
 use millrace_net::client::{
     admin::{Admin, GroupKind, OffsetSpec},
@@ -50,6 +51,9 @@ pub struct ResetOffsets {
     topics: Topics,
     #[command(flatten)]
     target: Target,
+    /// The separator of --from-file: ',', ';', '|' or tab
+    #[arg(long, value_name = "CHAR", default_value = ",")]
+    csv_separator: Separator,
     /// Print the new offsets without committing them (the default)
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
@@ -254,7 +258,7 @@ impl ResetOffsets {
     /// The same for the rows of a file. Unless `--group` selects some, all groups of the file
     /// count, including those that the cluster does not know yet.
     fn plan_of_file(&self, admin: &mut Admin, path: &Path) -> Outcome<Plan> {
-        let rows = plan::read(path, self.scope.only())?;
+        let rows = plan::read(path, self.csv_separator, self.scope.only())?;
         let chosen = partitions(admin, &self.topics.topic)?;
         let (mut plan, mut skipped) = (Plan::new(), Vec::new());
         for row in rows {

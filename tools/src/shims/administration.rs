@@ -168,6 +168,7 @@ const ANY_GROUP: &[Flag] = &[
     renamed("timeout", "timeout-ms"),
     switch("export"),
     same("from-file"),
+    same("csv-separator"),
 ];
 
 const CONSUMER_GROUPS: Tool = Tool {

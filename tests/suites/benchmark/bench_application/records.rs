@@ -12,7 +12,9 @@ fn a_dry_run_prints_three_records_from_files_as_windows_saves_them() {
     let [template, table] = [shop.save("order.json", template), shop.save("people.csv", table)];
     let flags =
         ["--value-template", &template, "--csv-file", &table, "--key-template={{csv name}}"];
-    let output = shop.attempt("run --dry-run", &flags);
+    let refusal = shop.attempt("run --dry-run", &flags).stderr;
+    assert!(String::from_utf8_lossy(&refusal).contains("pass --csv-separator ';'"));
+    let output = shop.attempt("run --dry-run --csv-separator ;", &flags);
     let printed = String::from_utf8_lossy(&output.stdout);
     let values = Vec::from_iter(printed.lines().filter_map(|it| it.strip_prefix("  value: ")));
     let expected = [
