@@ -10,7 +10,6 @@ pub mod arrivals;
 mod bootstrap;
 mod broker;
 mod cache;
-mod calendar;
 pub mod cleanup;
 pub mod compare;
 mod compression;

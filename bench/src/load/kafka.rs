@@ -2,11 +2,17 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use millrace_engine::text::utc;
+
 use super::{
     Mode,
     report::{Report, Sent, count_as_f64, per_second},
 };
-use crate::calendar;
+
+/// A time since 1970 as `2026-01-31 12:30:05:250`.
+pub(super) fn date_time(since: Duration) -> String {
+    utc(since).strftime("%Y-%m-%d %H:%M:%S:%3f").to_string()
+}
 
 /// What Kafka's tools call a MB.
 pub(super) const MIB: f64 = 1_048_576.0;
@@ -99,7 +105,7 @@ impl Report {
         let mib = count_as_f64(self.bytes) / MIB;
         let mib_per_second = per_second(self.bytes, self.elapsed) / MIB;
         let rate = per_second(self.records, self.elapsed);
-        let [start, end] = [end.saturating_sub(self.elapsed), end].map(calendar::java);
+        let [start, end] = [end.saturating_sub(self.elapsed), end].map(date_time);
         let first = format!("{start}, {end}, {mib:.4}, {mib_per_second:.4}");
         if self.load.is_queue() {
             return format!("{first}, {rate:.4}, {}, {}", self.records, self.elapsed.as_millis());

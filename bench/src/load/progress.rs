@@ -3,10 +3,9 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::{
-    kafka::MIB,
+    kafka::{MIB, date_time},
     report::{count_as_f64, per_second},
 };
-use crate::calendar;
 
 /// The header of `kafka-consumer-perf-test.sh --show-detailed-stats`.
 const CONSUMER_FIELDS: &str = "time, threadId, data.consumed.in.MB, MB.sec, \
@@ -118,11 +117,7 @@ impl ReadWindow {
     pub(super) fn flush(&mut self, now: Duration, read: Drained) {
         if read.records > self.before.records {
             let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            (self.progress.print)(&format!(
-                "{}, 0, {}",
-                calendar::java(time),
-                self.figures(now, read)
-            ));
+            (self.progress.print)(&format!("{}, 0, {}", date_time(time), self.figures(now, read)));
             (self.start, self.before) = (now, read);
         }
     }

@@ -83,7 +83,6 @@ pub use worker::{serve, serve_stdio};
 pub use crate::records::Samples;
 use crate::{
     accounting::host,
-    calendar,
     cleanup::Cleaner,
     hosts::{Host, Hosts, Message},
     report::{FLOOR_NAME, units},
@@ -354,7 +353,7 @@ impl<'r> Runner<'r> {
         self.place_clients(&mut host)?;
         self.preheat(scenario.points()?)?;
         let manifest = Manifest {
-            started_at: calendar::iso(began),
+            started_at: format!("{:.0}", millrace_engine::text::utc(began)),
             command: std::env::args_os().map(|word| word.display().to_string()).collect(),
 
             seed: scenario.seed,

@@ -2,10 +2,12 @@
 
 use std::{fmt::Write, time::Duration};
 
+use jiff::tz::Offset;
+use millrace_engine::text::utc;
 use millrace_net::client::murmur2::murmur2;
 
 use super::Identity;
-use crate::{calendar, quantity::Parsed, random::Random};
+use crate::{quantity::Parsed, random::Random};
 
 const KNOWN: &str = "expected {{seq}}, {{uuid}}, {{id}}, {{time}}, {{number 1 100}}, \
     {{choice a,b,c}} or {{csv COLUMN}}";
@@ -104,7 +106,13 @@ impl Placeholder {
             }
             Self::Uuid { kind } => return draw.identity.push_uuid(draw.index, *kind, out),
             Self::Id => write!(out, "{}", draw.identity.id(draw.index)),
-            Self::IsoTime => out.write_str(&calendar::iso_with_ms(draw.now)),
+            Self::IsoTime => {
+                // This runs for each record, and a release does not optimize jiff's own printer.
+                let at = Offset::UTC.to_datetime(utc(draw.now));
+                let _ = write!(out, "{}-{:02}-{:02}T", at.year(), at.month(), at.day());
+                let ms = at.millisecond();
+                write!(out, "{:02}:{:02}:{:02}.{ms:03}Z", at.hour(), at.minute(), at.second())
+            }
             Self::UnixTime { unit } => write!(out, "{}", draw.now.as_nanos() / unit.as_nanos()),
             Self::Number { least, most, decimals } => {
                 let span = u128::from(most.abs_diff(*least));

@@ -313,14 +313,10 @@ fn parse_node_ids(text: &str) -> Result<Value, String> {
 
 fn parse_offset_reset(text: &str) -> Result<Value, String> {
     let lower = text.to_ascii_lowercase();
-    let is_duration = |text: &str| {
-        let period = text.strip_prefix('p').unwrap_or_default();
-        period.bytes().next_back().is_some_and(|unit| b"dhms".contains(&unit))
-            && period.bytes().all(|byte| byte.is_ascii_digit() || b"dthms.".contains(&byte))
-    };
     match lower.split_once(':') {
         None if matches!(&*lower, "earliest" | "latest") => {}
-        Some(("by_duration", duration)) if is_duration(duration) => {}
+        Some(("by_duration", duration))
+            if crate::text::parse_iso_duration_ms(duration).is_some() => {}
         _ => return Err("Must be earliest, latest or by_duration:<an ISO 8601 duration>".into()),
     }
     Ok(Value::Text(text.to_owned()))

@@ -1,8 +1,7 @@
 //! The settings by which a partition's leader delivers records to a share group.
 
-use std::time::Duration;
-
 use super::{BrokerConfig, GroupValues, Overrides};
+use crate::text::parse_iso_duration_ms;
 
 /// `share.auto.offset.reset`: where a group begins in a partition that it has not read before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,28 +73,12 @@ impl ShareSettings {
 }
 
 fn first_offset(text: &str) -> OffsetReset {
-    match text.strip_prefix("by_duration:p").and_then(duration_ms) {
+    match text.strip_prefix("by_duration:").and_then(parse_iso_duration_ms) {
         Some(ms) => OffsetReset::ByDuration(ms),
         None if text == "latest" => OffsetReset::Latest,
         // A duration that cannot be read skips no record.
         None => OffsetReset::Earliest,
     }
-}
-
-/// An ISO 8601 duration after its `p`, such as `1dt2h0.5s`.
-fn duration_ms(text: &str) -> Option<i64> {
-    const UNITS: [(char, f64); 4] = [('d', 86_400.0), ('h', 3_600.0), ('m', 60.0), ('s', 1.0)];
-    let (mut rest, mut seconds) = (text, 0.0);
-    for (unit, factor) in UNITS {
-        if let Some((number, after)) = rest.split_once(unit) {
-            (rest, seconds) = (after, seconds + number.parse::<f64>().ok()? * factor);
-        }
-        if unit == 'd' && !rest.is_empty() {
-            rest = rest.strip_prefix('t')?;
-        }
-    }
-    let duration = Duration::try_from_secs_f64(seconds).ok().filter(|_| rest.is_empty())?;
-    i64::try_from(duration.as_millis()).ok()
 }
 
 #[cfg(test)]

@@ -15,4 +15,4 @@ pub use encoding::decode;
 pub use error::TextError;
 pub use file::{FileKind, has_extension, read};
 pub use secret::{HIDDEN, hide_if_secret, hide_login, is_secret, shown_value, split_setting};
-pub use units::{parse_bytes, parse_count, parse_time};
+pub use units::{parse_bytes, parse_count, parse_iso_duration_ms, parse_time, utc};

@@ -1,6 +1,11 @@
-//! Numbers with units, as people type them: `30s`, `16k`, `1MiB`. Nothing is rounded.
+//! Times and numbers with units, as people write them: `30s`, `PT1H`, `16k`, `1MiB`.
 
 use std::time::Duration;
+
+use jiff::{
+    Span, SpanRelativeTo, Timestamp,
+    fmt::{friendly, temporal},
+};
 
 /// Units of size in lower case. As in GNU's tools, `k` and `KiB` are binary, and `kB` is decimal.
 const SIZES: [(&str, u64); 13] = [
@@ -22,9 +27,6 @@ const SIZES: [(&str, u64); 13] = [
 /// Multipliers of counts and rates, in lower case.
 const COUNTS: [(&str, u64); 2] = [("k", 1_000), ("m", 1_000_000)];
 
-/// The most digits of a time with units. With more, a sum can overflow, and humantime panics.
-const TIME_DIGITS_MAX: usize = 13;
-
 /// A whole number of bytes, such as `100`, `16k` or `1MiB`.
 #[must_use]
 pub fn parse_bytes(text: &str) -> Option<u64> {
@@ -37,7 +39,7 @@ pub fn parse_count(text: &str) -> Option<u64> {
     scaled(text, &COUNTS)
 }
 
-/// A time as a whole number of `unit`, which is also the unit of a bare number.
+/// A time as a whole number of `unit`, which is also the unit of a bare number. Nothing is rounded.
 #[must_use]
 pub fn parse_time(text: &str, unit: Duration) -> Option<u64> {
     text.trim().parse().ok().or_else(|| {
@@ -46,15 +48,35 @@ pub fn parse_time(text: &str, unit: Duration) -> Option<u64> {
     })
 }
 
-/// Months and years are refused: they have no fixed length, and `5M` is easily meant as minutes.
 fn with_units(text: &str) -> Option<Duration> {
-    let mut units = text.split(|letter: char| !letter.is_alphabetic());
-    let is_of_calendar =
-        units.any(|it| ["M", "month", "y"].iter().any(|unit| it.starts_with(unit)));
-    if is_of_calendar || text.bytes().filter(u8::is_ascii_digit).count() > TIME_DIGITS_MAX {
-        return None;
-    }
-    humantime::parse_duration(text).ok()
+    // jiff takes a comma for a decimal point, so `1,000ms` would be one millisecond.
+    length(
+        friendly::SpanParser::new().parse_span(text.trim()).ok().filter(|_| !text.contains(','))?,
+    )
+}
+
+/// An ISO 8601 duration as Java's `Duration.parse` reads it, such as `P1DT2H0.5S`, in whole ms. It
+/// may not be negative, and its parts may not have signs.
+#[must_use]
+pub fn parse_iso_duration_ms(text: &str) -> Option<i64> {
+    // Java has no weeks, and a fraction only of seconds.
+    let is_java =
+        !text.contains(['w', 'W']) && (!text.contains(['.', ',']) || text.ends_with(['s', 'S']));
+    let span = temporal::SpanParser::new().parse_span(text).ok().filter(|_| is_java)?;
+    length(span)?.as_millis().try_into().ok()
+}
+
+/// Fails for months and years, which have no fixed length.
+fn length(span: Span) -> Option<Duration> {
+    span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
+}
+
+/// The time so long after 1970 began, at most in the year 9999. `{:.3}` writes it as
+/// `2026-01-31T12:30:05.250Z`, and `{:.0}` without the fraction.
+#[must_use]
+pub fn utc(since: Duration) -> Timestamp {
+    let since = since.try_into().ok();
+    since.and_then(|it| Timestamp::from_duration(it).ok()).unwrap_or(Timestamp::MAX)
 }
 
 fn scaled(text: &str, units: &[(&str, u64)]) -> Option<u64> {

@@ -1,8 +1,7 @@
 //! Records for a JSON schema, for load tests. They follow the common keywords, and the caller
 //! validates them, because a keyword such as `not` can refuse any of them.
 
-use std::time::{Duration, UNIX_EPOCH};
-
+use jiff::Timestamp;
 use regex_syntax::hir::{Class, Hir, HirKind};
 use serde_json::{Map, Value};
 
@@ -141,8 +140,8 @@ impl Inventor<'_, '_> {
     }
 
     fn string(&mut self, rules: &Rules<'_>) -> String {
-        let now = UNIX_EPOCH + Duration::from_nanos(now_ns().unsigned_abs());
-        let time = || humantime::format_rfc3339_seconds(now).to_string();
+        let now = Timestamp::from_nanosecond(now_ns().into()).unwrap_or_default();
+        let time = || format!("{now:.0}");
         // With both a pattern and a format, either may give text that fits the other.
         let follows_pattern = rules.text("format").is_none() || self.dice.below(2) == 0;
         let pattern = rules.text("pattern").filter(|_| follows_pattern);

@@ -4,7 +4,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use log_facade::Level;
-use millrace_engine::text::escape_controls;
+use millrace_engine::text::{escape_controls, utc};
 
 use crate::json::Json;
 
@@ -20,14 +20,13 @@ pub enum Format {
 impl Format {
     /// One line, including its line feed.
     pub(super) fn line(self, time: SystemTime, level: Level, message: &str) -> String {
-        // humantime panics on a time before 1970.
-        let time = humantime::format_rfc3339_millis(time.max(UNIX_EPOCH));
+        let time = utc(time.duration_since(UNIX_EPOCH).unwrap_or_default());
         match self {
-            Self::Text => format!("{time} {level:<5} {}\n", escape_controls(message)),
+            Self::Text => format!("{time:.3} {level:<5} {}\n", escape_controls(message)),
             Self::Json => {
                 let message = Json::from(message);
                 format!(
-                    "{{\"timestamp\":\"{time}\",\"level\":\"{level}\",\"message\":{message}}}\n"
+                    "{{\"timestamp\":\"{time:.3}\",\"level\":\"{level}\",\"message\":{message}}}\n"
                 )
             }
         }

@@ -42,7 +42,7 @@ fn stderr_of(child: Child) -> String {
 
 fn without_timestamps(text: &str) -> Vec<&str> {
     let parts = text.lines().map(|line| line.split_once(' ').expect("a timestamp"));
-    parts.map(|(time, rest)| humantime::parse_rfc3339(time).map(|_| rest).expect(time)).collect()
+    parts.map(|(time, rest)| time.parse::<jiff::Timestamp>().map(|_| rest).expect(time)).collect()
 }
 
 fn log_numbers(count: u64) {

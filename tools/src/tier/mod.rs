@@ -8,18 +8,15 @@ mod report;
 mod restore;
 mod verify;
 
-use std::{
-    path::PathBuf,
-    rc::Rc,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use std::{path::PathBuf, rc::Rc, time::Duration};
 
 use clap::{Args, Subcommand};
-use millrace_engine::{config::TierAction, io::bucket::Bucket};
+use millrace_engine::{config::TierAction, io::bucket::Bucket, text::utc};
 use millrace_net::bucket::Store;
 
 use crate::{
     failure::{Failure, Outcome},
+    groups::now_ms,
     serve::Settings,
 };
 
@@ -102,14 +99,7 @@ impl Opened {
     }
 }
 
-fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-}
-
 /// A time in ms since the Unix epoch, in UTC.
 fn time_text(ms: i64) -> String {
-    const LAST_MS: i64 = 253_402_300_799_000;
-    let since = Duration::from_millis(ms.clamp(0, LAST_MS).unsigned_abs());
-    humantime::format_rfc3339_seconds(UNIX_EPOCH + since).to_string()
+    format!("{:.0}", utc(Duration::from_millis(ms.max(0).unsigned_abs())))
 }
