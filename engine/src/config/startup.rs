@@ -41,8 +41,8 @@ pub(super) struct Startup {
     pub settings: Settings,
     /// The limits of single listeners, by the listener's name in upper case and the limit's.
     pub connection_limits: BTreeMap<(String, &'static str), Given>,
-    /// Whether `zookeeper.connect` is set, which has no effect.
-    pub names_zookeeper: bool,
+    /// The value of `zookeeper.connect`, unless it is empty.
+    pub zookeeper: Option<String>,
     /// The settings of TLS, SASL and the authorizer that are in use, by their names in lower case.
     pub security: BTreeMap<String, Given>,
     /// The files that hold the secrets among them.
@@ -93,8 +93,9 @@ impl Startup {
         }
         let java_options = sources.environment.iter().find(|(name, _)| name == "KAFKA_OPTS");
         startup.java_options = java_options.map(|(_, text)| text.clone()).unwrap_or_default();
-        startup.names_zookeeper =
-            all.iter().any(|it| it.name == "zookeeper.connect" && !it.text.trim().is_empty());
+        let zookeeper = all.iter().rfind(|it| it.name == "zookeeper.connect");
+        startup.zookeeper =
+            zookeeper.map(|it| it.text.trim().to_owned()).filter(|it| !it.is_empty());
         startup.warnings.extend(host_name::advertise(&mut startup.settings));
         Ok(startup)
     }

@@ -1,5 +1,4 @@
-//! Guesses whether a file for ZooKeeper is one of several. Brokers with such files cannot find each
-//! other here, and nothing in them says for certain that others exist.
+//! What a file for ZooKeeper says about other brokers.
 
 use super::BrokerConfig;
 
@@ -13,15 +12,15 @@ const COPIES: [&str; 5] = [
 ];
 
 impl BrokerConfig {
-    /// Whether `zookeeper.connect` is set.
+    /// The value of `zookeeper.connect`, if it is set.
     #[must_use]
-    pub fn names_zookeeper(&self) -> bool {
-        self.startup().names_zookeeper
+    pub fn zookeeper(&self) -> Option<&str> {
+        self.startup().zookeeper.as_deref()
     }
 
-    /// A setting that a single broker is unlikely to have, in the words of a message.
+    /// A setting that only several brokers can satisfy, in the words of a message.
     #[must_use]
-    pub fn sign_of_other_brokers(&self) -> Option<String> {
+    pub fn need_for_other_brokers(&self) -> Option<String> {
         let is_several = |text: &str| text.trim().parse::<u32>().is_ok_and(|it| it > 1);
         let copies = COPIES.into_iter().find_map(|name| {
             let text = self.given_texts().get(name).filter(|it| is_several(it))?;
@@ -32,11 +31,12 @@ impl BrokerConfig {
             let topic = topics.find(|it| it.split([':', ' ']).nth(2).is_some_and(is_several))?;
             Some(format!("the topic {topic:?}"))
         };
-        copies.or_else(topic).or_else(|| self.later_number())
+        copies.or_else(topic)
     }
 
     /// An ID that starts no series. Without an ID, the number at the end of a host name counts.
-    fn later_number(&self) -> Option<String> {
+    #[must_use]
+    pub fn later_number(&self) -> Option<String> {
         if let Some(id) = self.node_id {
             return is_later(&id.0.to_string()).then(|| format!("the ID {}", id.0));
         }

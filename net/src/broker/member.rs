@@ -15,7 +15,7 @@ use millrace_engine::{
 
 use super::{
     control::{self, Setup},
-    peer_address, sickness, sockets,
+    peer_address, sickness, sockets, zookeeper,
 };
 use crate::security::{NodeSecurity, PeerSecurity};
 
@@ -31,7 +31,7 @@ pub(super) fn prepare(
 ) -> Result<Option<Setup>> {
     let cluster = &config.cluster;
     if !cluster.names_other_nodes() && !cluster.names_a_quorum() {
-        return check_zookeeper(config, health).map(|()| None);
+        return zookeeper::check_alone(config, health).map(|()| None);
     }
     let addresses: Vec<_> = clients.iter().flatten().map(Listener::local_address).collect();
     let mut local = LocalMetadata::open(config, health)?;
@@ -82,30 +82,6 @@ pub(super) fn prepare(
     let (health, published) = (health.clone(), published.clone());
     let founding = founding.unwrap_or_default();
     Ok(Some(Setup { options, founding, listener, clients, security, local, health, published }))
-}
-
-/// Brokers that would find each other through ZooKeeper must not each serve a part of the records.
-/// A node that has served alone before goes on.
-fn check_zookeeper(config: &Arc<BrokerConfig>, health: &DiskHealth) -> Result<()> {
-    const REMEDY: &str = "for a cluster, set controller.quorum.voters=1@host1:9093,2@host2:9093 on \
-                          every broker, and for a single node millrace.cluster.enable=false";
-    if !config.names_zookeeper() || config.cluster.enable.is_some() {
-        return Ok(());
-    }
-    if let Some(sign) = config.sign_of_other_brokers() {
-        let local = LocalMetadata::open(config, health)?;
-        if local.is_none_or(|it| !it.has_topics()) {
-            let text = format!(
-                "{sign} suggests several brokers, but Millrace does not use zookeeper.connect, so \
-                 each would run alone; {REMEDY}"
-            );
-            return Err(Error::new(Kind::Invalid, text));
-        }
-    }
-    millrace_engine::notice!(
-        "millrace: Millrace does not use zookeeper.connect, so this broker runs alone; {REMEDY}"
-    );
-    Ok(())
 }
 
 fn mode_of(

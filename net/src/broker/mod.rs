@@ -25,6 +25,7 @@ mod sickness;
 mod sockets;
 mod startup_topics;
 mod tiering;
+mod zookeeper;
 
 use std::{
     hash::{BuildHasher, RandomState},
