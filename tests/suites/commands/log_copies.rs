@@ -111,17 +111,35 @@ fn killed() -> (Broker, TempDir) {
 }
 
 #[test]
-fn a_copy_of_partitions_alone_is_not_called_complete() {
-    const CAVEAT: &str = "Completeness was not checked";
-    let (_broker, folder) = killed();
-    let (node, copy) = (folder.path(), fresh_folder("copy"));
-    shell(node, &format!("cp -a */t-* '{}'", copy.path().display()));
+fn a_copy_of_partitions_alone_passes_only_after_a_clean_shutdown() {
+    const DOUBT: &str = "its last records may be missing";
+    let (mut broker, folder) = killed();
+    let node = folder.path();
+    let copy_of = |script: &str| {
+        let copy = fresh_folder("copy");
+        shell(copy.path(), &format!("cp -a '{}'/*/t-* .; {script}", node.display()));
+        copy
+    };
+    let assert_doubted = |paths: &[&Path]| {
+        for command in ["verify", "stats"] {
+            let (code, printed, said) = log(&[command], paths);
+            assert!(code == 1 && said.contains(DOUBT), "{command}: {printed}{said}");
+        }
+    };
+    let copy = copy_of(":");
     for paths in [&[copy.path()][..], &[&copy.path().join("t-0")], &[node, copy.path()]] {
-        let verified = printed(&["verify"], paths);
-        assert!(verified.contains(CAVEAT) && !verified.contains("No damage."), "{verified}");
-        assert!(log(&["stats", "--json"], paths).2.contains(CAVEAT));
+        assert_doubted(paths);
     }
-    assert!(!log(&["stats"], &[node]).2.contains(CAVEAT));
+    assert_doubted(&[&copy_of("rm t-0/durable-end").path().join("t-0")]);
+    assert_eq!(log(&["stats"], &[node]).2, "");
+
+    broker.restart();
+    assert!(broker.stop(Signal::Terminate).0.success());
+    let verified = printed(&["verify"], &[copy_of(":").path()]);
+    assert!(verified.starts_with("No damage in these files. Partitions: 4, records: 100."));
+    // A journal can have records for a prepared file.
+    assert_doubted(&[copy_of("truncate -s 65536 t-0/00000000000000000025.next").path()]);
+    assert_doubted(&[copy_of("rm t-0/0* t-0/durable-end t-0/leader-epoch-checkpoint").path()]);
 }
 
 #[test]

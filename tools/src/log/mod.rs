@@ -175,6 +175,8 @@ fn verify(found: &Found) -> Outcome {
         damaged += usize::from(!is_intact(&seen));
         torn += usize::from(!seen.remarks.is_empty());
         records += seen.records;
+        let doubt = replay.doubt(dir, &seen.stats);
+        replay.damage.extend(doubt);
     }
     replay.damage.iter().chain(&replay.remarks).try_for_each(&mut print)?;
     let (count, caveat) = (found.partitions.len(), found.caveat());
@@ -202,6 +204,8 @@ fn stats(found: &Found, json: bool) -> Outcome {
         let work = async |files: &Replayed| inspect::stats(files, dir).await;
         let seen = replay.read(dir, work, |it| it.missing_from.is_none());
         let Some(stats) = seen.map_err(at(dir))? else { continue };
+        let doubt = replay.doubt(dir, &stats);
+        replay.damage.extend(doubt);
         let (name, figures) = (dir.display().to_string(), figures(&stats));
         damage.extend(stats.missing_from.map(|offset| {
             format!(

@@ -8,7 +8,7 @@ use std::{
 
 use millrace_engine::{
     io::file::ReadOnlyDisk,
-    log::inspect::{Journals, Replayed},
+    log::inspect::{Journals, Replayed, Stats},
     node_files::is_log_directory,
 };
 
@@ -62,6 +62,18 @@ impl Replay {
                 return Ok(Some(result));
             }
         }
+    }
+
+    /// Why the partition in `dir`, which was read last, may have more records than `stats` count.
+    pub(super) fn doubt(&self, dir: &Path, stats: &Stats) -> Option<String> {
+        (!stats.is_self_contained() && !is_log_directory(&self.log_dir)).then(|| {
+            format!(
+                "{}: its last records may be missing, because it is not in a log directory with \
+                 journals, and its files show no clean shutdown; copy and check whole log \
+                 directories",
+                dir.display()
+            )
+        })
     }
 
     fn files_of(&mut self, dir: &Path) -> io::Result<Replayed> {

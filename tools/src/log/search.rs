@@ -41,9 +41,7 @@ impl Found {
     pub(super) fn caveat(&self) -> Option<&'static str> {
         let is_covered = |dir: &PathBuf| self.log_dirs.iter().any(|it| dir.parent() == Some(it));
         (!self.partitions.iter().all(is_covered)).then_some(
-            "Completeness was not checked, because no metadata of a Millrace node was read. After \
-             a crash, the journals of a log directory can hold more records than a copy of its \
-             partitions. Copy and check whole log directories.",
+            "No metadata of a Millrace node was read, so a missing partition goes unnoticed.",
         )
     }
 }

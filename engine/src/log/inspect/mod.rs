@@ -13,7 +13,7 @@ use std::{io, ops::Range, path::Path};
 use crate::{
     io::{Disk, OpenMode},
     log::{
-        format::names::{LOG_SUFFIX, file_name, parse_name},
+        format::names::{LOG_SUFFIX, NEXT_SUFFIX, file_name, parse_name},
         recovery::{
             inventory::{self, FoundSegment, Inventory, Names},
             known_durable_end,
@@ -47,6 +47,8 @@ pub struct Stats {
     pub file_bytes: u64,
     /// The first offset of records that the log should have, but lacks. Only [`stats`] sets it.
     pub missing_from: Option<Offset>,
+    /// Whether it has a file that is prepared for a segment, or no file of a log at all.
+    has_open_end: bool,
 }
 
 /// Topic and partition of a directory of this name; `None` where it is no partition's.
@@ -114,13 +116,23 @@ async fn measure(disk: &impl Disk, dir: &Path) -> io::Result<Stats> {
 }
 
 impl Stats {
+    /// Whether the files show that no journal has further records. A journal takes only batches
+    /// for which a file has space, and a clean shutdown normally frees that space.
+    #[must_use]
+    pub fn is_self_contained(&self) -> bool {
+        !self.has_open_end && self.batch_bytes == self.file_bytes
+    }
+
     fn before_batches(inventory: &Inventory) -> Self {
         let first = inventory.segments.first().map(|found| found.base).unwrap_or_default();
         let log_start = inventory.checkpoint.log_start.max(first);
+        let names = &inventory.names;
         Self {
             log_start,
             durable_end: known_durable_end(inventory),
             log_end: log_start,
+            has_open_end: names.unfinished.iter().any(|it| parse_name(it, NEXT_SUFFIX).is_some())
+                || (names.logs.is_empty() && !names.has_checkpoint),
             ..Self::default()
         }
     }
