@@ -13,9 +13,10 @@ use crate::{
     cluster::quorum_state,
     error::Result,
     io::{Disk, file::ReadOnlyDisk},
-    limits::{IDENTITY_FILE_CAP_BYTES, PARTITION_METADATA_CAP_BYTES},
+    limits::{IDENTITY_FILE_CAP_BYTES, PARTITION_METADATA_CAP_BYTES, SMALL_FILE_CAP_BYTES},
     log::{
         inspect::partition_named,
+        partition_list::{self, Contents, is_log_file},
         transfer::moved::{self, CopyId},
     },
     meta::{
@@ -23,12 +24,12 @@ use crate::{
         partition_metadata::{self, IdMatch},
         stored_identity, stored_state,
     },
-    types::{NodeId, PartitionIndex, RUN_FILE_NAME, TopicId},
+    types::{NodeId, PartitionIndex, RUN_FILE_NAME, TopicId, TopicPartition},
 };
 
 /// Each of these shows that a directory is one of `log.dirs`.
 const OWN_NAMES: [&str; 4] =
-    ["millrace.meta", "__cluster_metadata", "millrace.partitions", RUN_FILE_NAME];
+    ["millrace.meta", "__cluster_metadata", partition_list::FILE_NAME, RUN_FILE_NAME];
 
 /// What is wrong with the directories, a line each.
 #[derive(Debug, Default)]
@@ -143,17 +144,29 @@ impl Findings {
         }
         let dirs: BTreeSet<_> = own.values().copied().chain([first]).collect();
         dirs.iter().for_each(|dir| self.find_unknown(image, dir));
+        let list = first.join(partition_list::FILE_NAME);
+        let list = ReadOnlyDisk::wait(ReadOnlyDisk.read_file(&list, SMALL_FILE_CAP_BYTES));
+        let list = list.ok().and_then(|bytes| Contents::decode(&bytes)).unwrap_or_default();
         for topic in image.topics().filter(|_| is_whole) {
-            for (index, state) in topic.partitions.iter().enumerate() {
+            for (index, state) in (0..).zip(&topic.partitions) {
                 if !image.is_replicated() || state.replicas.contains(&image.node_id()) {
-                    self.find_partition(topic, &format!("{}-{index}", topic.name), first, &dirs);
+                    let id = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };
+                    let name = format!("{}-{index}", topic.name);
+                    self.find_partition(topic, &name, first, &dirs, list.has_had_log_file(id));
                 }
             }
         }
         Ok(())
     }
 
-    fn find_partition(&mut self, topic: &Topic, name: &str, first: &Path, dirs: &BTreeSet<&Path>) {
+    fn find_partition(
+        &mut self,
+        topic: &Topic,
+        name: &str,
+        first: &Path,
+        dirs: &BTreeSet<&Path>,
+        has_had_log_file: bool,
+    ) {
         let mut places = Vec::new();
         for path in dirs.iter().map(|dir| dir.join(name)).filter(|path| exists(path)) {
             let what = match topic_in(&path).map(|it| partition_metadata::compare(it, topic.id)) {
@@ -171,6 +184,10 @@ impl Findings {
             return;
         }
         self.damage.extend(match &places[..] {
+            [path] if has_had_log_file && lacks_log_file(path) => Some(format!(
+                "{}: all segments and the durable-end file are missing; copy the partition again",
+                path.display()
+            )),
             [_] => None,
             [] => Some(format!(
                 "{}: partition {name} is missing; its records are not in these directories, unless \
@@ -221,6 +238,11 @@ fn directories_of<'a>(
     let mut nearest = BTreeMap::new();
     nearest.extend(own.into_iter().map(|it| (it.id.as_str(), it.path)));
     nearest
+}
+
+fn lacks_log_file(partition: &Path) -> bool {
+    let names = ReadOnlyDisk::wait(ReadOnlyDisk.list(partition));
+    names.is_ok_and(|names| !names.iter().any(|name| is_log_file(name)))
 }
 
 fn topic_in(partition: &Path) -> io::Result<TopicId> {

@@ -17,7 +17,7 @@ use crate::{
         event::Event,
         maintenance::{delete, retention, scrub, truncate},
         producers::{ActiveProducer, aborted::AbortedIndex},
-        read::{self, ColdRead, Read, cold, timestamps},
+        read::{self, ColdRead, Read, cold, timestamps, unreadable},
         recovery::{self, RecoveryReport, reindex},
         settings::Settings,
         state::{
@@ -92,6 +92,7 @@ impl<E: Env> Log<E> {
         }
         seal::start(&shared);
         reindex::start(&shared);
+        unreadable::start_recheck(&shared);
         Ok((Self { shared }, report))
     }
 

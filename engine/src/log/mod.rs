@@ -53,6 +53,7 @@ pub use format::{
     clock_record::ClockRecord, journal::is_journal_name,
     journal_manifest::is_journal_manifest_name, names::name_aside, scan::REMEDY,
 };
+pub(crate) use format::{durable_end::FILE_NAME as DURABLE_END_FILE_NAME, partition_list};
 pub use handle::Log;
 pub(crate) use maintenance::delete::{corrupt_name, deleted_name, stray_name};
 pub use maintenance::delete::{delete_directory, is_deleted_name, remove_later};
@@ -61,11 +62,10 @@ pub(crate) use producers::aborted::Aborted;
 pub use producers::{ActiveProducer, aborted::AbortedIndex};
 pub use read::cache_check::CacheStatistics;
 pub use read::{ColdRead, Read};
+pub(crate) use recovery::inventory::Names;
 pub use recovery::{
     RecoveryReport,
-    journal::{
-        missing_journaled_logs, missing_journals, replay_journals, replay_journals_after_kill,
-    },
+    journal::{ReplayLosses, replay_journals, replay_journals_after_kill},
 };
 pub use settings::Settings;
 pub(crate) use state::volume::{Interruption, free_space::Fullness};

@@ -16,8 +16,8 @@ use millrace_engine::{
     },
     limits::{JOURNAL_REPLAYS_AT_ONCE, READ_CHUNK_BYTES},
     log::{
-        is_journal_manifest_name, is_journal_name, missing_journaled_logs, missing_journals,
-        replay_journals, replay_journals_after_kill,
+        ReplayLosses, is_journal_manifest_name, is_journal_name, replay_journals,
+        replay_journals_after_kill,
     },
 };
 
@@ -65,14 +65,19 @@ fn may_have_journals(directory: &Path) -> bool {
 async fn replay(config: &BrokerConfig, directory: &Path, kept_power: Option<bool>) -> Result<()> {
     let opened = RealDisk::open(directory).await;
     let disk = opened.map_err(|error| Error::from_io(&directory.display().to_string(), &error))?;
+    let ReplayLosses { journals, logs } = ReplayLosses::find(&disk, directory).await?;
     if kept_power.is_none() {
         // A single node has no other copy of the records.
-        let what = "journal files that may hold acknowledged records, or their ends";
-        refuse_missing(config, directory, what, &missing_journals(&disk, directory).await?)?;
+        let each: Vec<_> = journals.iter().map(|(name, what)| format!("{name} {what}")).collect();
+        let what = format!(
+            "intact journal files that may hold acknowledged records ({})",
+            each.join(", ")
+        );
+        refuse_missing(config, directory, &what, &Vec::from_iter(journals.into_keys()))?;
     }
     // A member cannot know here that the other replicas still have their logs.
     let what = "directories or segments of partitions whose last records are in its journals";
-    refuse_missing(config, directory, what, &missing_journaled_logs(&disk, directory).await?)?;
+    refuse_missing(config, directory, what, &Vec::from_iter(logs))?;
     match kept_power {
         // A kill can end a write to the page cache between two pages, and so tear the last record.
         Some(true) if disk.is_direct() => replay_journals_after_kill(&disk, directory).await,

@@ -188,6 +188,8 @@ fn a_follower_keeps_committed_records_that_its_leader_has_lost() {
             fs::remove_file(entry.path()).expect("our own file");
         }
     }
+    // The directory now looks like a copy from before the first record.
+    fs::write(cluster.node(1).data_dir().join("lost-0/durable-end"), "").expect("our own file");
     let metrics = format!("127.0.0.1:{}", free_ports(1));
     cluster.node(2).set("millrace.metrics.listener", &metrics);
     // While the follower is down, no election can see what the leader lacks.

@@ -2,6 +2,7 @@
 
 use std::{
     fs,
+    ops::Range,
     path::{Path, PathBuf},
 };
 
@@ -93,8 +94,78 @@ fn a_log_that_is_missing_with_its_checkpoint_is_not_taken_for_a_new_one() {
     ["0000", "durable-end"].into_iter().for_each(|part| remove(&dir, part));
     assert_refuses(&mut broker, "delete all files but partition.metadata");
     remove(&dir, "leader-epoch-checkpoint");
-    broker.restart();
+    broker.restart_with(&[("millrace.forgotten.files", "t-0")]);
     assert_eq!(connect(&broker).produce("t", 0, b"new").expect("acknowledged"), 0);
+}
+
+#[test]
+fn an_emptied_partition_directory_starts_again_only_on_request() {
+    let options = Options::default().with_shards(2).with("millrace.journal.bytes", "0");
+    let mut broker = Broker::start(options);
+    connect(&broker).create_topic("t", 5).expect("created");
+    (0..3).for_each(|index| _ = connect(&broker).produce("t", index, b"old").expect("stored"));
+    assert!(broker.stop(Signal::Terminate).0.success());
+    let data = broker.data_dir().to_owned();
+    let empty = |name: &str, kept: &str| {
+        let paths = files(&data.join(name), "").into_iter();
+        let is_kept =
+            |it: &PathBuf| it.extension().is_some_and(|it| it == "metadata" || it == kept);
+        paths.filter(|it| !is_kept(it)).try_for_each(fs::remove_file).expect("our own files");
+    };
+    for (name, kept) in [("t-0", ""), ("t-1", "topic"), ("t-2", "producers")] {
+        empty(name, kept);
+    }
+    for _ in 0..2 {
+        broker.restart();
+        for index in 0..3 {
+            assert!(connect(&broker).produce("t", index, b"new").is_err(), "t-{index}");
+            assert!(broker.log().contains("millrace.forgotten.files=t-"), "{}", broker.log());
+        }
+        assert_eq!(connect(&broker).end_offset("t", 3).expect("it was never written"), 0);
+        assert!(!run(&["cluster", "health", "-b", &broker.bootstrap()], "").status.success());
+        broker.kill();
+    }
+    let verified = run(&["log", "verify", &data.to_string_lossy()], "");
+    assert!(
+        String::from_utf8_lossy(&verified.stdout).contains("t-1: all segments"),
+        "{verified:?}"
+    );
+    broker.restart_with(&[("millrace.forgotten.files", "t-0,t-1,t-2")]);
+    assert_eq!(connect(&broker).produce("t", 0, b"new").expect("acknowledged"), 0);
+    broker.kill();
+
+    // A crash before a new partition is listed can leave only its `partition.metadata`.
+    empty("t-4", "");
+    remove(&data, "millrace.partitions");
+    broker.restart_with(&[("millrace.forgotten.files", "")]);
+    for index in 1..5 {
+        assert_eq!(connect(&broker).produce("t", index, b"new").expect("acknowledged"), 0);
+    }
+}
+
+#[test]
+fn a_member_notices_an_emptied_partition_directory() {
+    let mut cluster = Cluster::start_steady(&[]);
+    cluster.create_topic("alone", &[&[1]], &[]);
+    cluster.create_topic("shared", &[&[1, 2]], &[]);
+    ["alone", "shared"].into_iter().for_each(|topic| _ = cluster.append(topic, &[("", "old")]));
+    let node = cluster.node(1);
+    assert!(node.stop(Signal::Terminate).success());
+    for name in ["alone-0", "shared-0"] {
+        let paths = files(&node.data_dir().join(name), "").into_iter();
+        let mut paths = paths.filter(|it| !it.ends_with("partition.metadata"));
+        paths.try_for_each(fs::remove_file).expect("our own files");
+    }
+    node.start();
+    assert!(node.log().contains("millrace.forgotten.files=alone-0 "), "{}", node.log());
+    cluster.wait_for_isr("shared", &[1, 2]);
+    assert_eq!(cluster.values("shared"), ["old"]);
+    let node = cluster.node(1);
+    assert!(node.stop(Signal::Terminate).success());
+    node.set("millrace.forgotten.files", "alone-0");
+    node.start();
+    cluster.append("alone", &[("", "new")]);
+    assert_eq!(cluster.values("alone"), ["new"]);
 }
 
 #[test]
@@ -174,7 +245,7 @@ fn a_startup_with_a_truncated_journal_is_refused_until_it_is_whole() {
         journals.iter().for_each(|(bytes, path)| fs::write(path, &bytes[..length]).expect("cut"));
         let options = Options { data_dir: Some(dir.clone()), ..Options::default() };
         let said = Broker::try_start(options).expect_err("it is refused").stderr;
-        assert!(said.contains("or their ends; put them back"), "{length}: {said}");
+        assert!(said.contains(" is truncated); put them back"), "{length}: {said}");
     }
     journals.iter().for_each(|(bytes, path)| fs::write(path, bytes).expect("put back"));
     broker.restart();
@@ -283,6 +354,53 @@ fn the_journaled_records_of_a_missing_partition_are_set_aside() {
 }
 
 #[test]
+fn a_startup_with_a_corrupt_journal_is_refused_but_not_with_a_torn_one() {
+    let large = "<large>".repeat(300);
+    let later = ["<second>", &large, "<last>"];
+    let find =
+        |bytes: &[u8], text: &str| bytes.windows(text.len()).position(|it| it == text.as_bytes());
+    let (mut broker, value, intact, path) = eventually("one file has all records", || {
+        let (broker, value) = killed_with_journal_after(|broker| {
+            for value in later {
+                connect(broker).produce("t", 0, value.as_bytes()).expect("acknowledged");
+            }
+        });
+        let read = |path: PathBuf| (fs::read(&path).expect("our own file"), path);
+        let has_all =
+            |bytes: &[u8]| later.iter().chain([&&*value]).all(|it| find(bytes, it).is_some());
+        let mut journals = files(broker.data_dir(), ".journal").into_iter().map(read);
+        let (intact, path) = journals.find(|it| has_all(&it.0))?;
+        Some((broker, value, intact, path))
+    });
+    let dir = broker.data_dir().to_owned();
+    let at = |text: &str| find(&intact, text).expect("the journal has the record");
+    let write = |changed: Range<usize>, mask: u8, length: usize| {
+        let mut bytes = intact.clone();
+        bytes[changed].iter_mut().for_each(|byte| *byte ^= mask);
+        bytes[length..].fill(0);
+        fs::write(&path, bytes).expect("our own file");
+    };
+    // Nothing after this block names the last record as acknowledged.
+    let end = at("<last>").next_multiple_of(4_096);
+    for (changed, mask, what) in [
+        (0..4_096, 0xee, "has no valid header"),
+        (at(&value)..at(&value) + 4, 0xee, "has a corrupt record"),
+        (at(&large)..at(&large) + 1, 1, "has a corrupt record"),
+        (at("<last>")..at("<last>") + 1, 1, "has a corrupt record"),
+    ] {
+        write(changed, mask, end);
+        let options = Options { data_dir: Some(dir.clone()), ..Options::default() };
+        let said = Broker::try_start(options).expect_err("it is refused").stderr;
+        assert!(said.contains(what) && said.contains("millrace.forgotten.files="), "{said}");
+    }
+    // A power cut can tear a record of several sectors so that just one bit differs.
+    write(at(&large) + 1_000..at(&large) + 1_001, 1, at(&large).next_multiple_of(4_096));
+    broker.restart();
+    let served = connect(&broker).fetch("t", 0, 0).expect("served");
+    assert!(find(&served, "<second>").is_some(), "{}", broker.log());
+}
+
+#[test]
 fn a_journal_without_a_valid_header_is_kept() {
     let (mut broker, value) = killed_with_journal();
     for path in files(broker.data_dir(), ".journal") {
@@ -290,7 +408,7 @@ fn a_journal_without_a_valid_header_is_kept() {
         bytes[..4_096].fill(0xee);
         fs::write(path, bytes).expect("our own file");
     }
-    broker.restart();
+    broker.restart_with(&[("millrace.forgotten.files", "*")]);
     let kept = files(broker.data_dir(), ".journal-unreplayed");
     let bytes: Vec<_> = kept.iter().flat_map(fs::read).flatten().collect();
     assert!(String::from_utf8_lossy(&bytes).contains(&value), "{}", broker.log());

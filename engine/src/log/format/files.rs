@@ -6,7 +6,8 @@
 use std::{io, path::Path};
 
 use super::names::{
-    DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX, file_name,
+    CORRUPT_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX,
+    file_name,
 };
 use crate::{io::Disk, types::Offset};
 
@@ -30,7 +31,7 @@ pub(crate) async fn rename_aside<D: Disk>(disk: &D, dir: &Path, base: Offset) ->
         let target = dir.join(file_name(base, suffix) + DELETED_SUFFIX);
         ignore_missing(disk.rename(&path, &target).await)?;
     }
-    Ok(())
+    ignore_missing(disk.remove_file(&dir.join(file_name(base, CORRUPT_SUFFIX))).await)
 }
 
 /// Unlinks the segment's renamed files.

@@ -35,6 +35,9 @@ pub(crate) const RECORD_OVERHEAD_BYTES: usize = 8 + 4 + 4;
 /// corrupt only if a later entry names it, where the file has such entries.
 const FLIPPED_RECORD_BYTES: usize = 64 << 10;
 
+/// A disk writes so many bytes whole or not at all.
+const SECTOR_BYTES: usize = 512;
+
 /// The name of the journal file with this random ID.
 pub(crate) fn file_name(id: u64) -> String {
     format!("{id:016x}{SUFFIX}")
@@ -194,15 +197,26 @@ impl Header {
         let invalid = || self.records(file).filter_map(Result::err);
         let is_confirmed = self.has_order && self.is_padded;
         let most_bytes = if is_confirmed { FLIPPED_RECORD_BYTES } else { JOURNAL_RECORD_BYTES };
-        let has_flipped_bit =
-            |rest: &[u8]| self.has_flipped_bit(&rest[..rest.len().min(most_bytes)]) == Some(true);
-        match self.has_gap(file) || invalid().any(has_flipped_bit) {
+        match self.is_corrupt(file, most_bytes) {
             true => Ending::Corrupt,
             false if invalid().any(|it| it.starts_with(&self.nonce.to_be_bytes())) => {
                 Ending::Invalid
             }
             false => Ending::Clean,
         }
+    }
+
+    /// As [`Ending::Corrupt`], but never for a torn record of a padded file. A record of several
+    /// sectors can be torn so that it seems to have one flipped bit.
+    pub(crate) fn is_surely_corrupt(self, file: &[u8]) -> bool {
+        self.is_corrupt(file, SECTOR_BYTES)
+    }
+
+    /// Whether an acknowledged record is invalid, or one of up to `most_bytes` has a flipped bit.
+    fn is_corrupt(self, file: &[u8], most_bytes: usize) -> bool {
+        let has_flipped_bit =
+            |rest: &[u8]| self.has_flipped_bit(&rest[..rest.len().min(most_bytes)]) == Some(true);
+        self.has_gap(file) || self.records(file).filter_map(Result::err).any(has_flipped_bit)
     }
 
     /// Whether changing one bit makes `bytes` start with a valid record.

@@ -15,6 +15,7 @@ pub(crate) mod journal_manifest;
 pub(crate) mod leader_epochs;
 pub(crate) mod loss_marker;
 pub(crate) mod names;
+pub(crate) mod partition_list;
 pub(crate) mod point_record;
 pub(crate) mod recycle_guard;
 pub(crate) mod salvage;

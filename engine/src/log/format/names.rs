@@ -26,6 +26,8 @@ pub(crate) const RECYCLE_GUARD_SUFFIX: &str = "fence";
 pub(crate) const RECOVERY_POINT_SUFFIX: &str = "point";
 /// An empty file that is ready to become the first segment at or after the offset in its name.
 pub(crate) const NEXT_SUFFIX: &str = "next";
+/// An empty file that says that the segment had a corrupt or unreadable batch.
+pub(crate) const CORRUPT_SUFFIX: &str = "corrupt";
 /// Added to the name of a file of a segment that a cleaning makes.
 pub(crate) const CLEANED_SUFFIX: &str = ".cleaned";
 /// Added to the name of a file that is to be removed.

@@ -18,7 +18,7 @@ use crate::{
             seal_record::{SealRecord, load_indexes},
         },
         pacing::throttler::Throttler,
-        read::cold,
+        read::{cold, unreadable},
         recovery::reindex,
         state::{FileOf, PathGuard, Shared},
     },
@@ -43,7 +43,7 @@ pub(crate) async fn scrub<E: Env>(shared: &Rc<Shared<E>>, bytes_per_second: f64)
             scrub.should_continue() && it.kind() != Kind::Retry && !it.is_resource_exhaustion()
         };
         if let Some(error) = found.filter(counts) {
-            cold::note_unreadable(shared, scrub.unreadable_at(&error), &error);
+            unreadable::note(shared, scrub.unreadable_at(&error), &error);
             corruption.push(error);
         }
     }

@@ -11,6 +11,7 @@ use super::{
     extent::Extent,
     prefetch, read_cached,
     seek::source,
+    unreadable,
     walk::{Walk, has_given_up},
 };
 use crate::{
@@ -76,7 +77,8 @@ async fn read_segment<E: Env>(
     let (mut ahead, habit) = shared.volume.read_ahead().take(shared, from).unzip();
     loop {
         let source = source(shared, from, ahead.as_ref()).await;
-        let Some(source) = source.inspect_err(|error| note_unreadable(shared, from, error))? else {
+        let Some(source) = source.inspect_err(|error| unreadable::note(shared, from, error))?
+        else {
             return Err(deleted_error(shared, from));
         };
         let (base, generation) = (source.base, source.generation);
@@ -98,7 +100,7 @@ async fn read_segment<E: Env>(
                 let error = read_error(shared, base, &error);
                 report_if_too_large(shared, &walk, &error);
                 report_corruption(shared, base, &error);
-                note_unreadable(shared, from, &error);
+                unreadable::note(shared, from, &error);
                 return Err(error);
             }
         };
@@ -144,14 +146,6 @@ pub(crate) fn read_error<E: Env>(shared: &Rc<Shared<E>>, base: Offset, error: &i
         return Error::new(Kind::Retry, format!("{}: {error}", path.display()));
     }
     Error::from_read(&path.display().to_string(), error)
-}
-
-/// Remembers it for the health check if `error` means that the records at `offset` are lost.
-pub(crate) fn note_unreadable<E: Env>(shared: &Shared<E>, offset: Offset, error: &Error) {
-    let cause = error.os_code().map(|code| io::Error::from_raw_os_error(code).kind());
-    if error.kind() == Kind::Corrupt || error.is_final() || cause == Some(io::ErrorKind::NotFound) {
-        shared.state.borrow_mut().status.note_unreadable(offset);
-    }
 }
 
 /// Tells the operator of corruption, or of a device that does not give the bytes, once for a

@@ -13,6 +13,7 @@ pub(crate) mod parallel;
 pub(crate) mod prefetch;
 mod seek;
 pub(crate) mod timestamps;
+pub(crate) mod unreadable;
 mod walk;
 
 use crate::{

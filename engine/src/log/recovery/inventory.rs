@@ -19,9 +19,9 @@ use crate::{
             files::read_rebuildable,
             leader_epochs::{self, Epochs},
             names::{
-                DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, RECOVERY_POINT_SUFFIX,
-                RECYCLE_GUARD_SUFFIX, SEAL_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, file_name,
-                is_unfinished, parse_name,
+                CORRUPT_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX,
+                RECOVERY_POINT_SUFFIX, RECYCLE_GUARD_SUFFIX, SEAL_SUFFIX, SWAP_SUFFIX,
+                TIME_INDEX_SUFFIX, file_name, is_unfinished, parse_name,
             },
             scan::{DenseFrom, Scanner},
             seal_record::{FileChecksum, SealRecord},
@@ -39,6 +39,8 @@ pub(crate) struct Names {
     pub(crate) seals: BTreeSet<Offset>,
     pub(crate) guards: BTreeSet<Offset>,
     pub(crate) points: BTreeSet<Offset>,
+    /// Segments in which an earlier run has met a corrupt batch.
+    pub(crate) corrupt: Vec<Offset>,
     /// Bases with an index or a time index.
     indexes: BTreeSet<Offset>,
     pub(crate) snapshots: Vec<Offset>,
@@ -50,7 +52,7 @@ pub(crate) struct Names {
     /// Segments that were deleted and have come back. They are not among `logs`.
     pub(crate) superseded: Vec<Offset>,
     has_progress: bool,
-    has_checkpoint: bool,
+    pub(crate) has_checkpoint: bool,
     has_epochs: bool,
     /// The stored log start may be below segments that retention has removed.
     pub(crate) has_outdated_start: bool,
@@ -75,6 +77,8 @@ impl Names {
                 names.guards.insert(base);
             } else if let Some(base) = parse_name(&name, RECOVERY_POINT_SUFFIX) {
                 names.points.insert(base);
+            } else if let Some(base) = parse_name(&name, CORRUPT_SUFFIX) {
+                names.corrupt.push(base);
             } else if let Some(base) =
                 parse_name(&name, INDEX_SUFFIX).or_else(|| parse_name(&name, TIME_INDEX_SUFFIX))
             {

@@ -97,8 +97,11 @@ async fn replay_all<D: Disk>(disk: &D, directory: &Path, after: Interruption) ->
         }
         found.extend(damage.map(|it| (path, it)));
     }
-    let missing =
-        |manifest: &Manifest| Damage { what: "is missing", is_synced: manifest.is_synced };
+    let missing = |manifest: &Manifest| Damage {
+        what: "is missing",
+        is_synced: manifest.is_synced,
+        may_be_torn: false,
+    };
     found.extend(expected.iter().map(|(name, it)| (directory.join(name), missing(it))));
     for (path, damage) in found {
         let marker = damage.report(&path);
@@ -136,59 +139,57 @@ async fn mark_missed<D: Disk>(disk: &D, directory: &Path, name: &str) -> io::Res
     disk.sync_dir(directory).await
 }
 
-/// The names of the fsynced journal files that `directory` should have, but lacks in whole or in
-/// part.
-///
-/// # Errors
-/// The error of the disk.
-pub async fn missing_journals<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<String>> {
-    let names = disk.list(directory).await.map_err(|error| failed(directory, &error))?;
-    let mut missing = Vec::new();
-    for (name, manifest) in expected_files(disk, directory, &names).await? {
-        let path = directory.join(&name);
-        let is_whole = async || {
-            let file = disk.open(&path, OpenMode::Read).await?;
-            let header = file.read_at(0, HEADER_BYTES).await?.to_vec();
-            io::Result::Ok(file.length().await? >= full_length(&header, manifest))
-        };
-        if manifest.is_synced
-            && !(names.contains(&name) && is_whole().await.map_err(|it| failed(&path, &it))?)
-        {
-            missing.push(name);
-        }
-    }
-    Ok(missing)
-}
-
 /// The length of the journal file that starts with `header`. It may have grown since its manifest.
 fn full_length(header: &[u8], manifest: Manifest) -> u64 {
     manifest.file_bytes.max(Header::file_bytes(header).unwrap_or(0))
 }
 
-/// The names of the partitions that have records in the journals of `directory`, but lack the end
-/// of their logs there. A replay would set those records aside, so a log that is put back later
-/// would lack them.
-///
-/// # Errors
-/// The error of the disk.
-pub async fn missing_journaled_logs<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<String>> {
-    let names = disk.list(directory).await.map_err(|error| failed(directory, &error))?;
-    let mut missing = BTreeSet::new();
-    let is_replayed = |name: &&String| is_journal_name(name) && !names.contains(&missed_name(name));
-    for path in names.iter().filter(is_replayed).map(|name| directory.join(name)) {
-        let file =
-            disk.read_file(&path, JOURNAL_BYTES_MAX).await.map_err(|it| failed(&path, &it))?;
-        let entries = Header::decode(&file).into_iter().flat_map(|it| it.live_entries(&file));
-        let last: BTreeMap<_, _> = entries.map(|entry| (entry.directory, entry)).collect();
-        for (name, entry) in last {
-            let is_gone = lacks_segment(disk, &directory.join(name), entry.base, entry.bytes).await;
-            // The replay reports an error of the disk.
-            if is_gone.unwrap_or(false) {
-                missing.insert(name.to_owned());
+/// What a replay of one log directory would go on without.
+#[derive(Debug, Default)]
+pub struct ReplayLosses {
+    /// The fsynced journal files that may lack acknowledged records, each with what is wrong with
+    /// it. No power cut explains these.
+    pub journals: BTreeMap<String, &'static str>,
+    /// The partitions that have records in the journals, but lack the end of their logs. A replay
+    /// would set those records aside, so a log that is put back later would lack them.
+    pub logs: BTreeSet<String>,
+}
+
+impl ReplayLosses {
+    /// Reads the journals of `directory`, and changes nothing.
+    ///
+    /// # Errors
+    /// `Invalid` for a journal of a later release, and else the error of the disk.
+    pub async fn find<D: Disk>(disk: &D, directory: &Path) -> Result<Self> {
+        let names = disk.list(directory).await.map_err(|error| failed(directory, &error))?;
+        let mut expected = expected_files(disk, directory, &names).await?;
+        let mut losses = Self::default();
+        for name in names.iter().filter(|name| is_journal_name(name)) {
+            let manifest = expected.remove(name);
+            if names.contains(&missed_name(name)) {
+                continue;
+            }
+            let path = directory.join(name);
+            let file = disk.read_file(&path, JOURNAL_BYTES_MAX).await;
+            let file = file.map_err(|error| failed(&path, &error))?;
+            check_version(&path, &file)?;
+            let damage = Damage::find(&file, manifest, Interruption::PowerCut);
+            let damage = damage.filter(|it| it.is_synced && !it.may_be_torn);
+            losses.journals.extend(damage.map(|it| (name.clone(), it.what)));
+            let entries = Header::decode(&file).into_iter().flat_map(|it| it.live_entries(&file));
+            let last: BTreeMap<_, _> = entries.map(|entry| (entry.directory, entry)).collect();
+            for (name, entry) in last {
+                let dir = directory.join(name);
+                // The replay reports an error of the disk.
+                if lacks_segment(disk, &dir, entry.base, entry.bytes).await.unwrap_or(false) {
+                    losses.logs.insert(name.to_owned());
+                }
             }
         }
+        let missing = expected.into_iter().filter(|(_, manifest)| manifest.is_synced);
+        losses.journals.extend(missing.map(|(name, _)| (name, "is missing")));
+        Ok(losses)
     }
-    Ok(missing.into_iter().collect())
 }
 
 /// Whether the log in `dir` ends before the segment at `base`, although retention has not deleted
@@ -359,6 +360,8 @@ async fn read<D: Disk>(disk: &D, path: &Path) -> Result<Vec<u8>> {
 struct Damage {
     what: &'static str,
     is_synced: bool,
+    /// Whether a power cut can cause it too, however rarely.
+    may_be_torn: bool,
 }
 
 impl Damage {
@@ -382,7 +385,9 @@ impl Damage {
             }
             _ => return None,
         };
-        Some(Self { what, is_synced })
+        let may_be_torn = !manifest.is_some_and(is_truncated)
+            && header.is_some_and(|header| !header.is_surely_corrupt(file));
+        Some(Self { what, is_synced, may_be_torn })
     }
 
     /// Tells the operator, and returns what the controller must be told.

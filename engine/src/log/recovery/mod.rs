@@ -165,7 +165,13 @@ impl<E: Env> Recovery<'_, E> {
         let stale = stale_contents.into_iter().rfind(|(base, _)| Some(*base) == last);
         let stale = stale.map_or(StaleContents::Zeros, |it| it.1);
         let missing = witness::missing_start(&inventory);
+        let marked = std::mem::take(&mut inventory.names.corrupt);
         let mut state = self.build(inventory, segments, durable, stale).await?;
+        for base in marked {
+            // Until the segment has been read again, its last batch counts as corrupt.
+            let last = state.segment(base).map_or(Offset(-1), |it| it.end.plus(-1));
+            state.status.note_unreadable(base, last);
+        }
         if let Some(missing) = missing.filter(|_| !state.status.is_corrupt()) {
             witness::report_missing_start(self.dir, &missing);
             state.status.set_missing_start(missing.start..state.offsets.log_start());
@@ -502,8 +508,9 @@ impl<E: Env> Recovery<'_, E> {
             return Some(format!(
                 "{dir}: all segments and the `{}` file are missing; {kept}; unless another \
                  replica has the partition, restore them, or accept the loss: delete all files \
-                 but partition.metadata and restart the broker",
-                durable_end::FILE_NAME
+                 but partition.metadata, and start once with millrace.forgotten.files={}",
+                durable_end::FILE_NAME,
+                self.dir.file_name().unwrap_or_default().display()
             ));
         }
         let segments: Vec<_> = segments.iter().map(|it| it.base..it.end).collect();

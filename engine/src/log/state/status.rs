@@ -3,7 +3,7 @@
 //! Every change here is final for this process. A log that is only out of space recovers, so that
 //! state is kept in [`super::tasks::out_of_space`].
 
-use std::ops::Range;
+use std::{collections::BTreeMap, ops::Range};
 
 use crate::{error::Error, types::Offset};
 
@@ -27,8 +27,8 @@ pub(crate) struct Status {
     is_suspect: bool,
     has_inferred_start: bool,
     missing_start: Option<Range<Offset>>,
-    /// The highest offset at which the batches of a log that is in use could not be read.
-    unreadable_at: Option<Offset>,
+    /// The highest offset at which batches could not be read, by the base of their segment.
+    unreadable: BTreeMap<Offset, Offset>,
     /// The number of live [`super::PathGuard`]s.
     path_users: usize,
 }
@@ -72,14 +72,26 @@ impl Status {
         matches!(self.mode, Mode::Corrupt(_))
     }
 
-    /// Notes that the batch at `offset` is corrupt, or that its file cannot be read.
-    pub(crate) fn note_unreadable(&mut self, offset: Offset) {
-        self.unreadable_at = self.unreadable_at.max(Some(offset));
+    /// Notes that the batch at `offset` is corrupt, or that its file cannot be read. Returns
+    /// whether it is the first such batch of the segment at `base`.
+    pub(crate) fn note_unreadable(&mut self, base: Offset, offset: Offset) -> bool {
+        let known = self.unreadable.get(&base).map(|known| offset.max(*known));
+        self.unreadable.insert(base, known.unwrap_or(offset)).is_none()
+    }
+
+    /// Forgets those batches of the segment at `base`.
+    pub(crate) fn forget_unreadable(&mut self, base: Offset) {
+        self.unreadable.remove(&base);
+    }
+
+    /// The bases of the segments with such batches.
+    pub(crate) fn unreadable_segments(&self) -> Vec<Offset> {
+        self.unreadable.keys().copied().collect()
     }
 
     /// Whether such a batch is known in a log that starts at `log_start`.
     pub(crate) fn has_unreadable_from(&self, log_start: Offset) -> bool {
-        self.unreadable_at.is_some_and(|offset| offset >= log_start)
+        self.unreadable.values().any(|offset| *offset >= log_start)
     }
 
     /// Notes that recovery left a valid log, which may lack acknowledged records at its end.

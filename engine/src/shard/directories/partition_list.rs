@@ -11,50 +11,14 @@ use std::{
 
 use crate::{
     crc::crc32c,
-    error::{Error, Result},
-    fields::Fields,
+    error::{Error, Kind, Result},
     io::{Disk, Env},
     limits::{LISTED_AT_A_TIME, SMALL_FILE_CAP_BYTES},
-    log::Format,
+    log::partition_list::{Contents, FILE_NAME},
     meta::Image,
     shard::{context::Context, partition::offline::OfflinePartitions},
     types::{PartitionIndex, TopicId, TopicPartition},
 };
-
-const FILE_NAME: &str = "millrace.partitions";
-const FORMAT: Format = Format { magic: *b"MRPL", version: 1 };
-
-/// The contents of the file.
-#[derive(Clone, Default, PartialEq, Eq)]
-struct Contents {
-    /// The checksum of `millrace.forgotten.directory.ids`, whose change gives partitions up once.
-    /// It is `None` if there is no valid file.
-    forgotten: Option<u32>,
-    /// The member's run that wrote it. A later run of an older release leaves it incomplete.
-    run: u64,
-    partitions: BTreeSet<TopicPartition>,
-}
-
-impl Contents {
-    fn encode(&self) -> Vec<u8> {
-        let mut content = self.forgotten.unwrap_or_default().to_be_bytes().to_vec();
-        content.extend(self.run.to_be_bytes());
-        for id in &self.partitions {
-            content.extend(id.topic.0.into_iter().chain(id.partition.0.to_be_bytes()));
-        }
-        FORMAT.encode(&content)
-    }
-
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut fields = Fields::new(FORMAT.decode(bytes)?);
-        let (forgotten, run) = (Some(fields.u32()?), fields.u64()?);
-        let next = || {
-            let topic = TopicId(fields.array()?);
-            Some(TopicPartition { topic, partition: PartitionIndex(fields.i32()?) })
-        };
-        Some(Self { forgotten, run, partitions: std::iter::from_fn(next).collect() })
-    }
-}
 
 fn forgotten_directories(image: &Image) -> Option<u32> {
     Some(crc32c(image.config().forgotten_directories.join(",").as_bytes()))
@@ -116,9 +80,13 @@ impl<E: Env> PartitionList<E> {
         });
         let stored = &self.stored;
         let (mut partitions, mut is_complete) = (BTreeSet::new(), true);
+        let mut have_log_files = true;
         for (id, count) in all.zip(1_usize..) {
-            if !self.offline.contains(id) || stored.borrow().partitions.contains(&id) {
+            if !self.offline.contains(id) {
                 partitions.insert(id);
+            } else if stored.borrow().partitions.contains(&id) {
+                partitions.insert(id);
+                have_log_files &= stored.borrow().have_log_files;
             } else {
                 is_complete = false;
             }
@@ -129,7 +97,8 @@ impl<E: Env> PartitionList<E> {
         // The metadata shows this run only once the broker is unfenced.
         let run =
             registered_run(image).max(crate::limits::next_run_number(self.previous_run.get()));
-        let list = Contents { forgotten: forgotten_directories(image), run, partitions };
+        let list =
+            Contents { forgotten: forgotten_directories(image), run, partitions, have_log_files };
         if list != *stored.borrow() {
             let directory = &self.context.directories()[0];
             let path = directory.path.join(FILE_NAME);
@@ -157,22 +126,46 @@ impl<E: Env> PartitionList<E> {
 
     /// Refuses to create the directory of a single node's partition that has had one.
     pub(super) fn refuse_listed(&self, name: &str, id: TopicPartition) -> Result<()> {
-        let image = self.context.image().clone();
-        // A tiered partition starts again from the bucket.
-        let has_bucket = image.config().tier().is_some() && image.tier_of(id.topic).is_some();
-        if image.is_replicated() || has_bucket || !self.stored.borrow().partitions.contains(&id) {
-            return Ok(());
-        }
-        if image.config().forgets_file(name) {
-            crate::notice!(
-                "millrace: recreating {name} empty, because of millrace.forgotten.files; remove \
-                 that setting before the next startup"
-            );
+        let is_listed = self.stored.borrow().partitions.contains(&id);
+        if self.context.image().is_replicated() || !is_listed || self.may_start_empty(name, id) {
             return Ok(());
         }
         Err(Error::until_restart(format!(
             "the directory of partition {name} is missing from log.dirs; put it back, or set \
              millrace.forgotten.files={name} to recreate it empty (its records are lost)"
         )))
+    }
+
+    /// Refuses a partition without a segment or `durable-end` if it has had one.
+    pub(super) fn refuse_emptied(&self, name: &str, id: TopicPartition) -> Result<()> {
+        if !self.stored.borrow().has_had_log_file(id) || self.may_start_empty(name, id) {
+            return Ok(());
+        }
+        let text = format!(
+            "all segments of partition {name} and its durable-end file are missing; unless another \
+             replica has the partition, put them back, or set millrace.forgotten.files={name} to \
+             recreate it empty (its records are lost)"
+        );
+        // A member replaces a corrupt replica. A single node must not open a half-restored one.
+        Err(match self.context.image().is_replicated() {
+            true => Error::new(Kind::Corrupt, text),
+            false => Error::until_restart(text),
+        })
+    }
+
+    fn may_start_empty(&self, name: &str, id: TopicPartition) -> bool {
+        let image = self.context.image().clone();
+        // A tiered partition starts again from the bucket.
+        if image.config().tier().is_some() && image.tier_of(id.topic).is_some() {
+            return true;
+        }
+        let is_forgotten = image.config().forgets_file(name);
+        if is_forgotten {
+            crate::notice!(
+                "millrace: recreating {name} empty, because of millrace.forgotten.files; remove \
+                 that setting before the next startup"
+            );
+        }
+        is_forgotten
     }
 }

@@ -5,7 +5,10 @@
 //! created over another's files. A new partition goes to the log directory with the fewest
 //! partitions of its topic, and then of all. Failed and full disks are avoided.
 
-use std::io::ErrorKind;
+use std::{
+    io::{self, ErrorKind},
+    path::Path,
+};
 
 use super::{
     Directories,
@@ -15,8 +18,8 @@ use super::{
 };
 use crate::{
     error::{Error, Kind, Result},
-    io::{Disk, Env},
-    log::Fullness,
+    io::{Disk, Env, OpenMode},
+    log::{DURABLE_END_FILE_NAME, Fullness, Names, partition_list::is_log_file},
     meta::partition_metadata,
     shard::replication::faults::Faults,
     types::{TopicPartition, uuid_text},
@@ -63,13 +66,12 @@ impl<E: Env> Directories<E> {
             locations = self.search_directories(name, partition).await?;
         }
         if let Some(at) = locations.own {
-            let directory = &self.context.directories()[at];
-            topic_marker::check(&directory.disk, &directory.path.join(name), partition.topic)
-                .await?;
+            self.check_files(at, name, partition).await?;
             self.leave_moved(&locations.moved).await;
             return Ok(at);
         }
         if let Some(at) = self.finish_move(name, partition, &locations.moved).await? {
+            self.check_files(at, name, partition).await?;
             return Ok(at);
         }
         self.refuse_lost(name, partition)?;
@@ -85,6 +87,21 @@ impl<E: Env> Directories<E> {
             }
             None => self.begin(self.emptiest_directory(partition).await, name, partition).await,
         }
+    }
+
+    /// Refuses a partition's own directory if it has another topic's files, or has lost its log.
+    async fn check_files(&self, at: usize, name: &str, partition: TopicPartition) -> Result<()> {
+        let directory = &self.context.directories()[at];
+        let (disk, path) = (&directory.disk, directory.path.join(name));
+        let failed = |error| Error::from_io(&path.display().to_string(), &error);
+        let names = disk.list(&path).await.map_err(failed)?;
+        topic_marker::check(disk, &path, &names, partition.topic).await?;
+        // Recovery reports a log of which other files remain.
+        if names.iter().any(|it| is_log_file(it)) || Names::of(names).is_only_remains() {
+            return Ok(());
+        }
+        self.list.refuse_emptied(name, partition)?;
+        mark_new_log(disk, &path).await.map_err(failed)
     }
 
     /// Looks into all log directories where the partition can be. What is another topic's is set
@@ -238,6 +255,7 @@ impl<E: Env> Directories<E> {
         let (file, text) = (identity::path_in(&path), partition_metadata::text_of(partition.topic));
         directory.disk.write_file(&file, text.as_bytes()).await.map_err(failed)?;
         topic_marker::create(&directory.disk, &path, partition.topic).await;
+        mark_new_log(&directory.disk, &path).await.map_err(failed)?;
         Ok(at)
     }
 
@@ -270,4 +288,10 @@ impl<E: Env> Directories<E> {
         }
         all
     }
+}
+
+/// Creates an empty `durable-end`, which tells a log without records from one that has lost them.
+async fn mark_new_log<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
+    disk.open(&dir.join(DURABLE_END_FILE_NAME), OpenMode::Write).await?;
+    disk.sync_dir(dir).await
 }

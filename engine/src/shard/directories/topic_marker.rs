@@ -20,9 +20,12 @@ pub(super) async fn create<D: Disk>(disk: &D, dir: &Path, topic: TopicId) {
 }
 
 /// Refuses a directory of `topic` that has files of another topic, and marks one that is unmarked.
-pub(super) async fn check<D: Disk>(disk: &D, dir: &Path, topic: TopicId) -> Result<()> {
-    let names = disk.list(dir).await;
-    let names = names.map_err(|error| Error::from_io(&dir.display().to_string(), &error))?;
+pub(super) async fn check<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    names: &[String],
+    topic: TopicId,
+) -> Result<()> {
     let own = format!("{topic}{SUFFIX}");
     if let Some(other) = names.iter().find(|it| it.ends_with(SUFFIX) && **it != own) {
         let text = format!(

@@ -121,7 +121,7 @@ fn a_single_node_delivers_the_jobs_that_follow_each_kind_of_loss() {
             _ => Ok(()),
         };
         lost.expect("our own files");
-        let forgotten = (loss == "directory").then_some(("millrace.forgotten.files", "jobs-0"));
+        let forgotten = (end == 0).then_some(("millrace.forgotten.files", "jobs-0"));
         broker.restart_with(forgotten.as_slice());
         assert_eq!(append_records(at, &[("key", "new"); 150]), end, "{loss}");
         // The log no longer shows that it was ever shorter.

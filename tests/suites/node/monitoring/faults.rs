@@ -104,6 +104,47 @@ fn a_single_node_is_unhealthy_while_it_knows_of_corrupt_or_missing_records() {
 }
 
 #[test]
+fn a_corrupt_batch_is_remembered_until_it_is_repaired_or_deleted() {
+    let (mut broker, listener) = start_broker(&[("log.retention.check.interval.ms", "100")]);
+    let connect = |broker: &Broker| Connection::open(broker.address()).expect("it listens");
+    let damaged = [("active", 2), ("deleted", 0), ("two", 0), ("two", 1)];
+    for topic in ["active", "deleted", "two"] {
+        connect(&broker).create_topic_with(topic, 1, &SMALL_SEGMENTS).expect("created");
+        for _ in 0..3 {
+            produce(broker.address(), topic, (-1, 100_000), &large_batch()).expect("acknowledged");
+        }
+    }
+    assert!(broker.stop(Signal::Terminate).0.success());
+    let (dir, servers) = (broker.data_dir().to_owned(), broker.bootstrap());
+    let marker = |(topic, base)| segment(&dir, topic, base).with_extension("corrupt");
+    // A second call restores the byte.
+    let flip = |(topic, base)| corrupt(&segment(&dir, topic, base));
+    let assert_corrupt = |partitions: &[&str]| {
+        wait_for_problems(&servers, &json!([["logs_corrupt_batch", partitions]]));
+    };
+    damaged.into_iter().for_each(flip);
+    broker.restart();
+    for (topic, base) in damaged {
+        connect(&broker).fetch(topic, 0, base).expect_err("the batch is corrupt");
+    }
+    assert!(broker.stop(Signal::Terminate).0.success());
+    broker.restart();
+    assert!(!run(&["cluster", "health", "-b", &servers], "").status.success());
+    assert_corrupt(&["active-0", "deleted-0", "two-0"]);
+
+    broker.kill();
+    [("active", 2), ("two", 1)].into_iter().for_each(flip);
+    broker.restart();
+    assert_corrupt(&["deleted-0", "two-0"]);
+    listener.wait_for(CORRUPT, Some(2.0));
+    done(&broker, &["topics", "delete-records", "--topic=deleted:0", "--before-offset=1"], "");
+    assert_corrupt(&["two-0"]);
+    eventually("one marker is left", || {
+        (damaged.map(|it| marker(it).exists()) == [false, false, true, false]).then_some(())
+    });
+}
+
+#[test]
 fn a_cluster_reports_a_corrupt_batch_and_the_lag_of_a_partition_without_a_leader() {
     let (mut cluster, listeners) = start_cluster(&[("offsets.topic.num.partitions", "1")]);
     cluster.create_topic("alone", &[&[3]], &SMALL_SEGMENTS);
