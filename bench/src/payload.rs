@@ -8,7 +8,10 @@ use std::{
 
 use millrace_net::client::consumer::RecordView;
 
-use crate::{random::Random, records::STAMP_HEADER};
+use crate::random::Random;
+
+/// The name of the header that holds the stamp of a value that stays whole.
+pub const STAMP_HEADER: &[u8] = b"stamp";
 
 /// Bytes of the stamp in front of the noise: the shortest payload.
 pub const MIN_BYTES: usize = 16;

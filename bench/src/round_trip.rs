@@ -17,13 +17,14 @@ use millrace_net::client::{
 
 use crate::{
     latency::Distribution,
-    preflight::{Access, Preflight, Volume, is_letters},
+    preflight::{Access, Preflight, is_letters},
     quantity,
     random::Random,
     records::append_letters,
     security,
     settings::first_broken,
     topic::Topic,
+    volume::Volume,
 };
 
 /// How long a record may take to come back, as in Kafka's tool.

@@ -7,9 +7,9 @@ use millrace_net::client::security::ClientSecurity;
 
 use super::judge::{is_end_to_end, latency_us};
 use crate::{
-    report::units,
     result::{Fit, Phase, Question, Recommendation, RunResult, TargetResult},
     scenario::{BatchAs, Scenario},
+    units,
 };
 
 /// The longest line of a comment.

@@ -2,8 +2,8 @@
 
 use super::judge::{latency, latency_us, settings_of};
 use crate::{
-    report::units,
     result::{Phase, Question, TargetResult},
+    units,
 };
 
 /// Other settings that once needed at most this share of the limit exceed it only in a stall.

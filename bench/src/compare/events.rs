@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 
 use super::{Change, figure::Metric};
 use crate::{
-    report::units,
     result::{Activity, EventFigure, EventStatus, TargetResult, event_names},
+    units,
 };
 
 /// Each event's name with a figure, and the name of both in a comparison.

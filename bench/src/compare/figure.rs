@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use super::interval;
 use crate::{
     bootstrap,
-    report::units,
     result::{BacklogFigure, Estimate, FaultKind, FaultResult, Repetition, TargetResult},
     spread::Spread,
+    units,
 };
 
 /// A figure in both runs.

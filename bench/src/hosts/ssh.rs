@@ -13,7 +13,7 @@ use super::{
     options::Destination,
     tool::{self, Call},
 };
-use crate::{cache, preflight::lack_of_space, result::Lineup};
+use crate::{cache, result::Lineup, space::lack_of_space};
 
 const JAVA_VERSION_MIN: u32 = 17;
 

@@ -21,9 +21,8 @@ use millrace_net::client::{
 use super::{
     Load,
     latency::Latency,
-    produce::used_between,
     progress::{Drained, Progress, ReadWindow},
-    report::Report,
+    report::{Report, used_between},
     schedule::Schedule,
 };
 use crate::{

@@ -6,9 +6,10 @@ use millrace_net::client::error::Result;
 
 use super::{Load, Mode, schedule::DEFAULT_DURATION_S, values};
 use crate::{
-    preflight::{Access, Preflight, Volume, is_letters},
+    preflight::{Access, Preflight, is_letters},
     quantity::Rate,
     settings::first_broken,
+    volume::Volume,
 };
 
 impl Load {

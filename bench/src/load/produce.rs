@@ -20,7 +20,7 @@ use super::{
     consume::Tail,
     latency::Latency,
     progress::{Progress, SentWindow},
-    report::{self, Punctuality, Report, count_as_f64},
+    report::{self, Punctuality, Report, count_as_f64, used_between},
     schedule::{Next, Schedule},
     sender::Sender,
     values::{self, Values},
@@ -263,10 +263,4 @@ fn report(
             latency: it.latency.quantiles(),
         }),
     }
-}
-
-/// CPU time used meanwhile, and memory at the end.
-pub fn used_between(before: Option<Usage>, after: Option<Usage>) -> Option<Usage> {
-    let (before, after) = (before?, after?);
-    Some(Usage { cpu: after.cpu.saturating_sub(before.cpu), rss_bytes: after.rss_bytes })
 }

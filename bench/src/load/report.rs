@@ -222,3 +222,9 @@ pub(super) fn per_second(records: u64, elapsed: Duration) -> f64 {
 pub(super) fn count_as_f64(count: u64) -> f64 {
     count as f64
 }
+
+/// CPU time used meanwhile, and memory at the end.
+pub fn used_between(before: Option<Usage>, after: Option<Usage>) -> Option<Usage> {
+    let (before, after) = (before?, after?);
+    Some(Usage { cpu: after.cpu.saturating_sub(before.cpu), rss_bytes: after.rss_bytes })
+}

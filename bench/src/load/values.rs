@@ -7,8 +7,9 @@ use millrace_net::client::error::{ClientError, Result};
 use super::{KeyDistribution, Load, Mode, PerfOptions};
 use crate::{
     payload::{MIN_BYTES, Payload, Stamp},
+    payload_file::PayloadFile,
     random::Random,
-    records::{PayloadFile, append_letters},
+    records::append_letters,
 };
 
 /// The most letters that values are cut from. They far exceed a batch, so that none repeats in it.

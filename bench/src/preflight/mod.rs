@@ -1,20 +1,16 @@
 //! What a command will write, and whether it may. The checks change nothing on a cluster.
 
 mod ownership;
-mod space;
-mod volume;
 
 use millrace_net::client::{
     admin::{Admin, NewTopic, Operation},
     error::{ClientError, Result},
     security::ClientSecurity,
 };
-pub(crate) use ownership::is_letters;
 use serde::{Deserialize, Serialize};
-pub(crate) use space::lack_of_space;
-pub(crate) use volume::Volume;
 
-use crate::{security, topic::TEMPORARY_TOPIC};
+use crate::{security, topic::TEMPORARY_TOPIC, volume::Volume};
+pub(crate) use ownership::is_letters;
 
 /// The most topics in one Metadata request.
 const TOPICS_AT_ONCE: usize = 1_000;

@@ -17,8 +17,7 @@ use millrace_net::client::{
 
 use super::Access;
 use crate::{
-    payload::{MIN_BYTES, Stamp},
-    records::STAMP_HEADER,
+    payload::{MIN_BYTES, STAMP_HEADER, Stamp},
     topic::{TEMPORARY_TOPIC, offset_ranges},
 };
 

@@ -2,9 +2,6 @@
 
 use crate::{random::Random, scenario::Content};
 
-/// The length of the shortest JSON document that is generated.
-pub const JSON_BYTES_MIN: usize = 32;
-
 const STATES: [&str; 4] = ["created", "paid", "shipped", "delivered"];
 const COUNTRIES: [&str; 8] = ["US", "DE", "IN", "BR", "JP", "GB", "FR", "NG"];
 const WORDS: [&str; 16] = [

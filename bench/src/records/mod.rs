@@ -6,76 +6,35 @@
 //! stamp is a header.
 
 mod content;
-mod file;
 mod samples;
-mod sizes;
 mod source_topic;
 
 use std::sync::Arc;
 
-pub use file::PayloadFile;
 use millrace_net::client::error::Result;
-pub use samples::Samples;
-pub use sizes::Sizes;
 
 use crate::{
-    payload::{MIN_BYTES, Stamp},
+    payload::{MIN_BYTES, STAMP_HEADER, Stamp},
     random::Random,
-    scenario::{Content, Scenario},
-    settings::{first_broken, setting},
+    scenario::{Content, Scenario, Sizes},
+    settings::first_broken,
 };
 
-/// The name of the header that holds the stamp of a value that stays whole.
-pub const STAMP_HEADER: &[u8] = b"stamp";
+pub use samples::Samples;
 
 /// The bytes of all different values. They far exceed a batch, so that no batch has a value twice
 /// and compresses better than it should. Uncompressed noise needs less, and then fits a CPU cache.
 const POOL_BYTES: usize = 8 << 20;
 const NOISE_POOL_BYTES: usize = 1 << 20;
 
-/// The length of the sequence of skewed keys, and the most keys that it is drawn from.
+/// The length of the sequence of skewed keys.
 const SKEWED_KEYS: usize = 1 << 18;
-const SKEWED_KEYS_MAX: u64 = 1_000_000;
 
 /// The distance between the starting places of two producers. The drivers have the same number.
 const PRODUCER_OFFSET: u64 = 7_919;
 
 /// How many different sets of records a cache keeps.
 const CACHED: usize = 2;
-
-/// Checks the settings that describe the records.
-pub fn validate(scenario: &Scenario) -> Result<()> {
-    first_broken(&[
-        ((0.0..=1.0).contains(&scenario.random_bytes_ratio), "--random-bytes-ratio must be 0 to 1"),
-        ((0.0..=10.0).contains(&scenario.key_skew), "--key-skew must be 0 to 10"),
-        (
-            scenario.key_skew == 0.0 || (1..=SKEWED_KEYS_MAX).contains(&scenario.keys),
-            "--key-skew needs --keys from 1 to 1000000",
-        ),
-        (scenario.consumer_work_us <= 10_000_000, "--consumer-work-us must be at most 10 s"),
-        (
-            !writes_to_payload_topic(scenario),
-            "the load would write copies of the records of --payload-topic back into that topic; \
-             remove --topic or choose another",
-        ),
-    ])?;
-    for text in &scenario.header {
-        let is_free = setting("--header", text)?.0.as_bytes() != STAMP_HEADER;
-        first_broken(&[(is_free, "--header stamp: the benchmark uses this name; choose another")])?;
-    }
-    if scenario.has_samples() { Ok(()) } else { Sizes::of(scenario).map(drop) }
-}
-
-/// An address after the name does not count, because two addresses can lead to one cluster.
-fn writes_to_payload_topic(scenario: &Scenario) -> bool {
-    let source = scenario.payload_topic.split('@').next().unwrap_or_default();
-    let rest = source.strip_prefix(&scenario.topic).filter(|_| !scenario.topic.is_empty());
-    let number = rest.and_then(|it| it.strip_prefix('-')?.parse::<u32>().ok());
-    match scenario.topics {
-        1 => rest == Some(""),
-        topics => number.is_some_and(|it| it < topics && rest == Some(format!("-{it}").as_str())),
-    }
-}
 
 /// All that decides what the records of a load are, apart from samples.
 #[derive(PartialEq)]

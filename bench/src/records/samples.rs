@@ -8,16 +8,14 @@ use millrace_engine::text::{escape_controls, has_extension};
 use millrace_net::client::error::{ClientError, Result};
 use serde::de::IgnoredAny;
 
-use super::{
-    PayloadFile,
-    source_topic::{self, Shape},
-};
+use super::source_topic::{self, Shape};
 use crate::{
+    lineup::nodes_of,
+    payload_file::PayloadFile,
     quantity::Parsed,
     result::Lineup,
     scenario::{Overrides, Scenario},
     security,
-    target::nodes_of,
     templates::{Schemas, Templates},
 };
 

@@ -13,7 +13,7 @@ use millrace_net::client::{
     murmur2::murmur2,
 };
 
-use super::SKEWED_KEYS_MAX;
+use crate::scenario::SKEWED_KEYS_MAX;
 use crate::{scenario::Scenario, security, topic::offset_ranges};
 
 /// The most partitions that are sampled, and the most records and bytes of all of them.

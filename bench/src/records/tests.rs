@@ -13,7 +13,7 @@ fn stamp(sequence: u64) -> Stamp {
 #[test]
 fn json_is_valid_at_every_length() {
     let mut random = Random::new(1);
-    for length in (content::JSON_BYTES_MIN..400).chain([10_000]) {
+    for length in (crate::scenario::JSON_BYTES_MIN..400).chain([10_000]) {
         let mut value = Vec::new();
         content::append(Content::Json, 1.0, length, &mut random, &mut value);
         let parsed = serde_json::from_slice::<serde_json::Value>(&value);

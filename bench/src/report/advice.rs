@@ -9,7 +9,6 @@ use super::{
     price::Price,
     sweep::{self, ACKS, BATCH, CODEC, LINGER, Settings},
     target_view::TargetView,
-    units,
 };
 use crate::{
     advice::{
@@ -17,6 +16,7 @@ use crate::{
         judge::{self, cpu_us, latency_us},
     },
     result::{Advice, Fit, Phase, Preference, Recommendation, TargetResult},
+    units,
 };
 
 const PRICE: &str = "The price of acks=all";

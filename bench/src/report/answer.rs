@@ -5,9 +5,12 @@ use super::{
     markup::{Element, element},
     sweep,
     target_view::{TargetView, durability},
-    trend, units,
+    trend,
 };
-use crate::result::{BacklogFigure, FaultKind, RunResult, TargetResult};
+use crate::{
+    result::{BacklogFigure, FaultKind, RunResult, TargetResult},
+    units,
+};
 
 /// What was measured, whether it counts, and what came out, in a sentence.
 pub fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {

@@ -3,9 +3,11 @@
 use super::{
     markup::{Element, element},
     target_view::TargetView,
+};
+use crate::{
+    result::{BacklogFigure, TargetResult},
     units,
 };
-use crate::result::{BacklogFigure, TargetResult};
 
 /// Whether there are targets, and all of them read a backlog.
 pub fn is_all(views: &[TargetView<'_>]) -> bool {

@@ -5,13 +5,13 @@ use super::{
     markup::{Element, element},
     points::Series,
     target_view::{TargetView, durability},
-    units,
 };
 use crate::{
     advice::judge::settings_of,
     result::{RunResult, TargetResult},
     scenario::Scenario,
     spread::Spread,
+    units,
 };
 
 const NOTE: &str = "The bottleneck is the client if one of its threads worked for 90 % of the \

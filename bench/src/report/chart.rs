@@ -3,17 +3,14 @@
 //! Each is drawn once for a wide page and once for a phone, as text that shrinks with its drawing
 //! cannot be read; the style sheet shows the one that fits.
 
-use std::fmt::{Display, Write};
+use std::fmt::Write;
 
 use super::{
     axis::{Axis, moment},
     export,
-    markup::{Element, Pixels, element},
-    target_view::TargetView,
+    key::Key,
+    markup::{Element, Pixels, element, label},
 };
-
-/// Height of a line of text in a drawing.
-pub const LINE_PX: f64 = 16.0;
 
 /// A drawing's room in pixels: its size, and the margins for the numbers.
 #[derive(Clone, Copy, Debug)]
@@ -93,13 +90,6 @@ impl Frame {
     }
 }
 
-/// Text in a drawing, at its baseline; `anchor` is `start`, `middle` or `end`.
-pub fn label(x: f64, y: f64, anchor: &'static str, text: impl Display) -> Element {
-    let label = element("text").at("x", x).at("y", y);
-    let label = if anchor == "start" { label } else { label.with("text-anchor", anchor) };
-    label.text(text)
-}
-
 /// A straight line.
 pub fn line(class: &'static str, from: (f64, f64), to: (f64, f64)) -> Element {
     let line = element("line").with("class", class).at("x1", from.0).at("y1", from.1);
@@ -123,49 +113,6 @@ pub fn trace(class: &'static str, points: impl IntoIterator<Item = Option<(f64, 
         is_drawing = point.is_some();
     }
     element("path").with("class", class).with("d", path)
-}
-
-/// Colours and names, each with a figure that may be empty.
-#[derive(Default)]
-pub struct Key {
-    entries: Vec<(&'static str, String, String)>,
-    /// Whether only a phone shows it, because the wide drawing has the names beside its lines.
-    is_narrow: bool,
-}
-
-impl Key {
-    pub fn entries(&self) -> &[(&'static str, String, String)] {
-        &self.entries
-    }
-
-    pub fn only_on_a_phone(self) -> Self {
-        Self { is_narrow: true, ..self }
-    }
-
-    /// It breaks between entries on a small screen.
-    pub fn html(&self) -> Element {
-        let entry = |(tint, name, figure): &(&str, String, String)| {
-            let name = element("span").with("class", "name").text(name);
-            element("li").with("class", tint).child(name).text(" ").child(element("b").text(figure))
-        };
-        let key = element("ul").with("class", "key").children(self.entries.iter().map(entry));
-        if self.is_narrow { element("div").with("class", "narrow").child(key) } else { key }
-    }
-}
-
-/// The key of the targets that have a `figure`.
-pub fn key(views: &[TargetView<'_>], figure: impl Fn(&TargetView<'_>) -> Option<String>) -> Key {
-    legend(views.iter().filter_map(|view| Some((view.tint, view.label(), figure(view)?))))
-}
-
-/// A key of colours, names and figures.
-pub fn legend(entries: impl Iterator<Item = (&'static str, String, String)>) -> Key {
-    Key { entries: entries.collect(), is_narrow: false }
-}
-
-/// The name and colour of one target alone.
-pub fn name(view: &TargetView<'_>) -> Key {
-    key(std::slice::from_ref(view), |_| Some(String::new()))
 }
 
 /// A drawing across the page, and another one in its place on a phone.

@@ -3,16 +3,17 @@
 
 use super::{
     axis::Axis,
-    chart::{Frame, Size, half, label, legend, line, trace},
-    markup::{Element, element},
+    chart::{Frame, Size, half, line, trace},
+    key::legend,
+    markup::{Element, element, label},
     points::Series,
     sweep::{self, ACKS, Settings},
-    units,
 };
 use crate::{
     advice::judge::{cpu_us, latency_us, records_per_s},
     result::{Phase, TargetResult},
     spread::Spread,
+    units,
 };
 
 /// The width of a letter in a wide font, and the height of a figure above a dot.

@@ -6,8 +6,8 @@
 use std::fmt::Write;
 
 use super::{
-    chart::{Key, LINE_PX, label},
-    markup::{Element, element},
+    key::Key,
+    markup::{Element, LINE_PX, element, label},
     target_view::wrapped,
 };
 

@@ -3,13 +3,16 @@
 
 use super::{
     axis::Axis,
-    chart::{self, Frame, Size, bar, figure, label, line, trace},
-    heat::warm_up,
-    markup::{Element, element},
+    chart::{Frame, Size, bar, figure, trace},
+    key::name,
+    markup::{Element, element, label},
     target_view::TargetView,
-    timeline, units,
+    time_axis::{placed, points, warm_up},
 };
-use crate::result::{FaultDelivery, FaultKind, FaultResult, Second, TargetResult};
+use crate::{
+    result::{FaultDelivery, FaultKind, FaultResult, Second, TargetResult},
+    units,
+};
 
 /// The width of a letter of a label, to decide whether the label fits.
 const LETTER_PX: f64 = 7.5;
@@ -154,22 +157,6 @@ fn seconds(seconds: f64) -> String {
     format!("{seconds:.1}\u{a0}s")
 }
 
-/// Each fault with the second at which its repetition starts on the time axis.
-fn placed(target: &TargetResult) -> Vec<(&FaultResult, f64)> {
-    let start = |it: &FaultResult| timeline::start_of(target, it.repetition);
-    target.faults.iter().filter_map(|it| Some((it, start(it)?))).collect()
-}
-
-/// A vertical line at the start of each fault of a target.
-pub fn marks(view: &TargetView<'_>, frame: &Frame, across: &Axis) -> Vec<Element> {
-    let (bottom, top) = frame.upwards();
-    let mark = |(fault, start): (&FaultResult, f64)| {
-        let x = across.place(start + fault.at_s);
-        element("g").with("class", view.tint).child(line("fault", (x, top), (x, bottom)))
-    };
-    placed(view.target).into_iter().map(mark).collect()
-}
-
 /// The legend and a timeline for each target, all on the same scales.
 pub fn timelines(views: &[TargetView<'_>]) -> Vec<Element> {
     let entry = |(class, text): (&str, &str)| {
@@ -183,8 +170,7 @@ pub fn timelines(views: &[TargetView<'_>]) -> Vec<Element> {
         ("gap", "longest time without acks"),
     ];
     let key = element("ul").with("class", "key heat").children(entries.map(entry));
-    let draw =
-        |it: &TargetView<'_>| figure(Some(chart::name(it)), |size| timeline(it, views, size));
+    let draw = |it: &TargetView<'_>| figure(Some(name(it)), |size| timeline(it, views, size));
     let faulted = views.iter().filter(|it| !it.target.faults.is_empty());
     std::iter::once(key).chain(faulted.map(draw)).collect()
 }
@@ -204,7 +190,7 @@ fn timeline(view: &TargetView<'_>, all: &[TargetView<'_>], size: Size) -> Elemen
     let across = Axis::time(longest as f64, frame.across(), 52.0);
     let faults = placed(view.target);
     let rate = |second: &Second| Some(second.acknowledged_records as f64);
-    let points = timeline::points(&view.target.seconds, &rate).into_iter();
+    let points = points(&view.target.seconds, &rate).into_iter();
     let points: Vec<_> =
         points.map(|(at, rate)| Some((across.place(at), up.place(rate?)))).collect();
     let base = |point: Option<&Option<(f64, f64)>>| Some(((*point?)?.0, frame.upwards().0));

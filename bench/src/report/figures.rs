@@ -3,9 +3,11 @@
 use super::{
     markup::{Element, element},
     target_view::TargetView,
+};
+use crate::{
+    result::{Latency, TargetResult},
     units,
 };
-use crate::result::{Latency, TargetResult};
 
 /// A line of a table: its name, and the cell that it has of each target or latency.
 type Figure<Of = TargetResult> = (&'static str, fn(&Of) -> String);

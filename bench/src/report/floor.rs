@@ -1,7 +1,10 @@
 //! The fsync floor in a report: a reference curve, a sentence, and each target's ratio to it.
 
-use super::{percentiles::Curve, target_view::TargetView, units};
-use crate::result::{FsyncFloor, RunResult};
+use super::{percentiles::Curve, target_view::TargetView};
+use crate::{
+    result::{FsyncFloor, RunResult},
+    units,
+};
 
 /// Its name in drawings and in the summary.
 pub const NAME: &str = "fsync floor";

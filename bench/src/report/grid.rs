@@ -3,16 +3,17 @@
 
 use super::{
     axis::Axis,
-    chart::{Frame, bar, half, label, name},
-    markup::{Element, element},
+    chart::{Frame, bar, half},
+    key::name,
+    markup::{Element, element, label},
     points::Series,
     sweep::{self, BATCH, LINGER, Settings},
-    units,
 };
 use crate::{
     advice::judge::{cpu_us, latency_us},
     quantity,
     result::{Phase, TargetResult},
+    units,
 };
 
 const CELL_PX: f64 = 46.0;

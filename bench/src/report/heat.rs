@@ -5,13 +5,12 @@ use std::fmt::Write;
 
 use super::{
     axis::Axis,
-    chart::{Frame, Size, bar},
-    faults,
+    chart::{Frame, Size},
     markup::{Element, Pixels, element},
     target_view::TargetView,
-    units,
+    time_axis::{marks, warm_up},
 };
-use crate::result::HeatMap;
+use crate::{result::HeatMap, units};
 
 /// Class of a cell, the least share of its second's records that it has, and how that is said. A
 /// single record must be seen, so the steps grow tenfold rather than evenly.
@@ -42,7 +41,7 @@ pub fn map(view: &TargetView<'_>, all: &[TargetView<'_>], size: Size) -> Element
         .child(frame.moments(&across))
         .children(cells(map, &across, &up))
         .children(warm_up(view, &frame, &across))
-        .children(faults::marks(view, &frame, &across))
+        .children(marks(view, &frame, &across))
         .child(stalls(view, &across, &up))
 }
 
@@ -70,20 +69,6 @@ pub fn key() -> Element {
     element("ul").with("class", "key heat").child(intro).children(LEVELS.map(entry)).child(
         element("li").child(element("i").with("class", "stall")).text("longest stall of the host"),
     )
-}
-
-/// Darkens the seconds that no figure includes.
-pub fn warm_up(view: &TargetView<'_>, frame: &Frame, across: &Axis) -> Vec<Element> {
-    let (bottom, top) = frame.upwards();
-    let (mut at, mut shades) = (0, Vec::new());
-    for run in view.target.seconds.chunk_by(|one, next| one.warm_up == next.warm_up) {
-        let (from, to) = (across.place(at as f64), across.place((at + run.len()) as f64));
-        at += run.len();
-        if run[0].warm_up {
-            shades.push(bar("warm", (from, top), to - from, bottom - top));
-        }
-    }
-    shades
 }
 
 /// Bounds of a row in microseconds. The first may begin at 0, which is infinitely far away on a

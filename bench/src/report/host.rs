@@ -3,14 +3,15 @@
 
 use super::{
     axis::Axis,
-    chart::{Frame, Size, bar, half, label, name},
-    markup::Element,
+    chart::{Frame, Size, bar, half},
+    key::name,
+    markup::{Element, label},
     target_view::TargetView,
-    units,
 };
 use crate::{
     advice::judge::is_end_to_end,
     result::{PartitionFigures, TargetResult},
+    units,
 };
 
 /// From this share of the distance between the median and a percentile, a delay explains it.

@@ -3,11 +3,11 @@
 use super::{
     chart::section,
     markup::{Element, element},
-    units,
 };
 use crate::{
     product::IO_BACKEND,
     result::{HostUse, PRODUCT, RunResult, TargetResult},
+    units,
 };
 
 const NOTE: &str = "CPU time and stalls are sums over the measured loads. In a stall, the host ran \

@@ -4,9 +4,9 @@ use millrace_engine::text::escape_controls;
 
 use super::{
     advice, answer, application, backlog, capacity, events, faults, host, points::Series, preheat,
-    summary, sweep, target_view::TargetView, trend, units,
+    summary, sweep, target_view::TargetView, trend,
 };
-use crate::result::RunResult;
+use crate::{result::RunResult, units};
 
 /// `text` as Markdown that shows it unchanged, on one line.
 fn plain(text: &str) -> String {

@@ -7,6 +7,9 @@ use std::fmt::{self, Display, Write};
 
 use millrace_engine::text::is_control;
 
+/// Height of a line of text in a drawing.
+pub const LINE_PX: f64 = 16.0;
+
 /// An element with what is in it.
 #[derive(Clone, Debug)]
 pub struct Element {
@@ -140,6 +143,13 @@ impl Write for Escaping<'_> {
         }
         Ok(())
     }
+}
+
+/// Text in a drawing, at its baseline; `anchor` is `start`, `middle` or `end`.
+pub fn label(x: f64, y: f64, anchor: &'static str, text: impl Display) -> Element {
+    let label = element("text").at("x", x).at("y", y);
+    let label = if anchor == "start" { label } else { label.with("text-anchor", anchor) };
+    label.text(text)
 }
 
 #[cfg(test)]

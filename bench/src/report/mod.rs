@@ -23,6 +23,7 @@ mod heat;
 mod host;
 mod hosts;
 mod junit;
+mod key;
 mod manifest;
 mod markdown;
 mod markup;
@@ -37,9 +38,9 @@ mod stages;
 mod summary;
 mod sweep;
 mod target_view;
+mod time_axis;
 mod timeline;
 mod trend;
-pub(crate) mod units;
 
 pub use csv::render_csv;
 pub(crate) use floor::NAME as FLOOR_NAME;

@@ -2,8 +2,10 @@
 
 use super::{
     answer, application, backlog, capacity,
-    chart::{self, Size, figure, half, section},
-    events, export, faults, figures, floor, heat, host, hosts, manifest,
+    chart::{Size, figure, half, section},
+    events, export, faults, figures, floor, heat, host, hosts,
+    key::name,
+    manifest,
     markup::{Element, element},
     percentiles::{self, Curve, Pick},
     points::{self, Series},
@@ -225,8 +227,7 @@ const TIME_NOTE: &str = "The shaded area is the warm-up, which all other metrics
 
 fn over_time(views: &[TargetView<'_>]) -> Option<Element> {
     let maps = views.iter().filter(|it| !it.target.ack_heat_map.columns.is_empty());
-    let draw =
-        |it: &TargetView<'_>| figure(Some(chart::name(it)), |size| heat::map(it, views, size));
+    let draw = |it: &TargetView<'_>| figure(Some(name(it)), |size| heat::map(it, views, size));
     let maps: Vec<Element> = maps.map(draw).collect();
     let section = || section("Latency over time", TIME_NOTE).child(heat::key());
     (!maps.is_empty()).then(|| section().children(maps))

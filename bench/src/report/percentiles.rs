@@ -3,12 +3,15 @@
 
 use super::{
     axis::Axis,
-    chart::{Frame, Key, LINE_PX, Size, label, legend, line, trace},
-    markup::{Element, element},
+    chart::{Frame, Size, line, trace},
+    key::{Key, legend},
+    markup::{Element, LINE_PX, element, label},
     target_view::{TargetView, wrapped},
+};
+use crate::{
+    result::{CurvePoint, Latency, TargetResult},
     units,
 };
-use crate::result::{CurvePoint, Latency, TargetResult};
 
 /// How to read a plot.
 pub const NOTE: &str = "Each step to the right is ten times rarer. A dotted line means \

@@ -2,14 +2,15 @@
 
 use super::{
     axis::Axis,
-    chart::{Frame, Size, figure, key, label, line, trace},
-    markup::{Element, element},
+    chart::{Frame, Size, figure, line, trace},
+    key::key,
+    markup::{Element, element, label},
     target_view::{TINTS, TargetView, durability},
-    units,
 };
 use crate::{
     advice::judge::acks_of,
     result::{RunResult, TargetResult},
+    units,
 };
 
 /// Throughputs that differ by less than this factor are one rate, measured twice.

@@ -1,7 +1,9 @@
 //! How the JVMs of a run were warmed up.
 
-use super::units;
-use crate::result::{Preheat, RunResult};
+use crate::{
+    result::{Preheat, RunResult},
+    units,
+};
 
 /// A table with the titles first, if any was.
 pub fn rows(run: &RunResult) -> Option<Vec<Vec<String>>> {

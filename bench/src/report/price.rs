@@ -4,12 +4,12 @@ use super::{
     chart::table,
     markup::Element,
     sweep::{self, LINGER},
-    units,
 };
 use crate::{
     advice::judge::{acks_of, cpu_us, is_tie, latency_us},
     result::TargetResult,
     spread::Spread,
+    units,
 };
 
 /// One point for each `acks`, the safest first.

@@ -2,12 +2,11 @@
 
 use super::{
     axis::Axis,
-    chart::{Frame, LINE_PX, Size, label, line},
-    markup::{Element, element},
+    chart::{Frame, Size, line},
+    markup::{Element, LINE_PX, element, label},
     target_view::TargetView,
-    units,
 };
-use crate::spread::Spread;
+use crate::{spread::Spread, units};
 
 /// Least height of a target's row.
 const ROW_PX: f64 = 38.0;

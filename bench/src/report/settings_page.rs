@@ -13,11 +13,11 @@ use super::{
     stages, summary,
     sweep::{self, Settings},
     target_view::{TINTS, TargetView},
-    units,
 };
 use crate::{
     advice::judge::{acks_of, is_end_to_end},
     result::{Advice, KNEE_RULE, Phase, RunResult},
+    units,
 };
 
 const MAP_NOTE: &str = "Each cell has the latency and the CPU time per record. A stronger blue is \

@@ -3,12 +3,15 @@
 //! Means are drawn, as only they add up to the whole.
 
 use super::{
-    chart::{Frame, Size, bar, half, label, line, name},
-    markup::Element,
+    chart::{Frame, Size, bar, half, line},
+    key::name,
+    markup::{Element, label},
     target_view::TargetView,
+};
+use crate::{
+    result::{Latency, Stages},
     units,
 };
-use crate::result::{Latency, Stages};
 
 /// Height of a step: two lines of text.
 const STEP_PX: f64 = 40.0;

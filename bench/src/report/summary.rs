@@ -4,9 +4,12 @@ use millrace_engine::text::escape_controls;
 
 use super::{
     advice, application, backlog, events, faults, floor, host, points::Series,
-    target_view::TargetView, trend, units,
+    target_view::TargetView, trend,
 };
-use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, Latency, RunResult};
+use crate::{
+    result::{DRIVER_BOUND, KNEE_RULE, Knee, Latency, RunResult},
+    units,
+};
 
 /// The line, without its end; each point of a sweep, each fault and each worker's clock has one.
 pub fn render_summary(run: &RunResult) -> String {

@@ -1,11 +1,12 @@
 //! The points of a sweep or an exploration by their settings, and the best points of a sweep.
 
-use super::{points::Series, target_view::TargetView, units};
+use super::{points::Series, target_view::TargetView};
 use crate::{
     advice::judge::{acks_of, is_end_to_end, is_tie, latency_us, records_per_s, settings_of},
     quantity,
     result::{Phase, RunResult, TargetResult},
     scenario::{Mode, Scenario, setting_name},
+    units,
 };
 
 pub const ACKS: &str = "acks";

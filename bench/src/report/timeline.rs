@@ -5,17 +5,16 @@ use std::collections::BTreeSet;
 
 use super::{
     axis::Axis,
-    chart::{Frame, Size, half, key, trace},
-    faults,
-    heat::warm_up,
+    chart::{Frame, Size, half, trace},
+    key::key,
     markup::{Element, element},
     target_view::TargetView,
+    time_axis::{marks, mean_of, points, warm_up},
+};
+use crate::{
+    result::{Second, TargetResult},
     units,
 };
-use crate::result::{Second, TargetResult};
-
-/// Points of a line that can still be told apart.
-const POINTS: usize = 320;
 
 /// One figure of each second.
 pub struct Panel<'p> {
@@ -120,12 +119,6 @@ pub fn drop_partial_seconds(target: &mut TargetResult) {
     }
 }
 
-/// The second at which a repetition, counted from 1, starts on the time axis.
-pub fn start_of(target: &TargetResult, repetition: u32) -> Option<f64> {
-    let mut starts = target.seconds.iter().enumerate().filter(|(_, second)| second.at_s == 0);
-    Some(starts.nth(usize::try_from(repetition).ok()?.checked_sub(1)?)?.0 as f64)
-}
-
 /// The drawings of all figures that at least one target has.
 pub fn panels(views: &[TargetView<'_>]) -> Vec<Element> {
     let seconds = views.iter().flat_map(|it| &it.target.seconds);
@@ -164,7 +157,7 @@ fn draw(panel: &Panel<'_>, views: &[TargetView<'_>]) -> Element {
         .child(frame.rows(&up, panel.format))
         .child(frame.moments(&across))
         .children(longest.map(|it| warm_up(it, &frame, &across)).unwrap_or_default())
-        .children(views.iter().flat_map(|it| faults::marks(it, &frame, &across)))
+        .children(views.iter().flat_map(|it| marks(it, &frame, &across)))
         .children(lines);
     half(panel.title, panel.note, key(views, |it| mean(it, panel)), drawing)
 }
@@ -181,24 +174,6 @@ fn value_axis(largest: f64, frame: &Frame, format: fn(f64) -> String) -> Axis {
 fn mean(view: &TargetView<'_>, panel: &Panel<'_>) -> Option<String> {
     let counted = view.target.seconds.iter().filter(|it| !it.warm_up);
     mean_of(counted.filter_map(panel.value)).map(|it| format!("mean {}", (panel.format)(it)))
-}
-
-fn mean_of(values: impl Iterator<Item = f64>) -> Option<f64> {
-    let (sum, count) = values.fold((0.0, 0.0), |(sum, count), it| (sum + it, count + 1.0));
-    (count > 0.0).then(|| sum / count)
-}
-
-/// The middle of each second with its value; of a long run, means of several seconds.
-pub fn points(
-    seconds: &[Second],
-    value: &dyn Fn(&Second) -> Option<f64>,
-) -> Vec<(f64, Option<f64>)> {
-    let merged = seconds.len().div_ceil(POINTS).max(1);
-    let point = |(at, run): (usize, &[Second])| {
-        let middle = (at * merged) as f64 + run.len() as f64 / 2.0;
-        (middle, mean_of(run.iter().filter_map(value)))
-    };
-    seconds.chunks(merged).enumerate().map(point).collect()
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! Repetitions that rise or fall one after another, so that their median depends on their number.
 
-use super::{target_view::TargetView, units};
+use super::target_view::TargetView;
 use crate::{
     result::{Repetition, RunResult, TargetResult},
     spread::Spread,
+    units,
 };
 
 /// The least factor between the medians of the first and the last third.

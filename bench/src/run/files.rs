@@ -8,21 +8,20 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use millrace_net::client::murmur2::murmur2;
-
 use super::{
-    application, capacity, clock_error, measurement::Measurement, read_back, summary, verdict,
+    figures::{application, capacity, findings, verdict},
+    measure::clock_error,
+    measurement::{Measurement, end_to_end},
+    observe::read_back,
 };
 use crate::{
     latency::{Distribution, Interval, write_log},
     product, report,
     result::{Recommendation, RunResult, TargetResult},
     scenario::Scenario,
+    target::file_name,
     topic::TEMPORARY_TOPIC,
 };
-
-/// A longer name of a point is cut and gets a checksum, because a file's name has 255 bytes.
-const NAME_BYTES_MAX: usize = 220;
 
 const UNSTAMPED: &str = "templated records have no stamp, so they are not read back; to time them \
     to a consumer, name their --topic as --reply-topic too";
@@ -32,12 +31,12 @@ const UNSTAMPED: &str = "templated records have no stamp, so they are not read b
 pub struct Recorded {
     /// The figures.
     pub result: RunResult,
-    pub(crate) logs: Vec<Log>,
+    logs: Vec<Log>,
 }
 
 /// One kind of latency of one target, an interval for each load.
 #[derive(Debug)]
-pub(crate) struct Log {
+struct Log {
     name: String,
     started: SystemTime,
     intervals: Vec<(Duration, Duration, Distribution)>,
@@ -73,7 +72,7 @@ impl Recorded {
             ));
         }
         notices.extend(capacity::notices(scenario, loads));
-        notices.extend(loads.iter().flat_map(|it| application::notices(it, scenario)));
+        notices.extend(loads.iter().flat_map(|it| findings::notices(it, scenario)));
         if scenario.has_own_records() && !scenario.has_application() {
             notices.push(UNSTAMPED.to_owned());
         } else if scenario.subscriptions == 0 && !scenario.has_application() {
@@ -133,38 +132,38 @@ impl Recorded {
     /// # Errors
     /// When a file cannot be written.
     pub fn write(&self, out: &Path) -> io::Result<()> {
-        write_files(&self.result, &self.logs, out)
+        let Self { result, logs } = self;
+        fs::create_dir_all(out)?;
+        // The advice of a result that is replaced would pass for that of the new one.
+        let replaced = RunResult::read(out).ok().and_then(|it| it.advice);
+        for best in replaced.iter().flat_map(|it| &it.recommendations) {
+            let _gone_already = fs::remove_file(out.join(properties_name(best)));
+        }
+        let alone = std::slice::from_ref(result);
+        fs::write(out.join("result.json"), result.to_json())?;
+        fs::write(out.join("result.csv"), report::render_csv(alone))?;
+        fs::write(out.join("report.html"), report::render_html(alone))?;
+        fs::write(out.join("summary.md"), report::render_markdown(alone))?;
+        fs::write(out.join("junit.xml"), report::render_junit(alone))?;
+        for best in result.advice.iter().flat_map(|it| &it.recommendations) {
+            fs::write(out.join(properties_name(best)), &best.properties)?;
+        }
+        for log in logs {
+            let mut file = BufWriter::new(File::create(out.join(&log.name))?);
+            let intervals: Vec<Interval<'_>> = log
+                .intervals
+                .iter()
+                .map(|(from, length, latencies)| Interval {
+                    from: *from,
+                    length: *length,
+                    latencies,
+                })
+                .collect();
+            write_log(&mut file, log.started, &intervals)?;
+            file.flush()?;
+        }
+        Ok(())
     }
-}
-
-/// Writes the files of a result to the folder `out`.
-pub(crate) fn write_files(result: &RunResult, logs: &[Log], out: &Path) -> io::Result<()> {
-    fs::create_dir_all(out)?;
-    // The advice of a result that is replaced would pass for that of the new one.
-    let replaced = RunResult::read(out).ok().and_then(|it| it.advice);
-    for best in replaced.iter().flat_map(|it| &it.recommendations) {
-        let _gone_already = fs::remove_file(out.join(properties_name(best)));
-    }
-    let alone = std::slice::from_ref(result);
-    fs::write(out.join("result.json"), result.to_json())?;
-    fs::write(out.join("result.csv"), report::render_csv(alone))?;
-    fs::write(out.join("report.html"), report::render_html(alone))?;
-    fs::write(out.join("summary.md"), report::render_markdown(alone))?;
-    fs::write(out.join("junit.xml"), report::render_junit(alone))?;
-    for best in result.advice.iter().flat_map(|it| &it.recommendations) {
-        fs::write(out.join(properties_name(best)), &best.properties)?;
-    }
-    for log in logs {
-        let mut file = BufWriter::new(File::create(out.join(&log.name))?);
-        let intervals: Vec<Interval<'_>> = log
-            .intervals
-            .iter()
-            .map(|(from, length, latencies)| Interval { from: *from, length: *length, latencies })
-            .collect();
-        write_log(&mut file, log.started, &intervals)?;
-        file.flush()?;
-    }
-    Ok(())
 }
 
 fn properties_name(best: &Recommendation) -> String {
@@ -184,7 +183,7 @@ impl Log {
             ("reply", |load| application::reply_latency(std::slice::from_ref(load))),
             ("ack", |load| Some(load.acks.times.ack.clone())),
             ("service", |load| Some(load.acks.times.service.clone())),
-            ("end-to-end", |load| summary::end_to_end(std::slice::from_ref(load))),
+            ("end-to-end", |load| end_to_end(std::slice::from_ref(load))),
         ];
         let log = |(kind, latencies): (&str, fn(&Measurement) -> Option<Distribution>)| {
             let interval = |load: &Measurement| {
@@ -201,15 +200,4 @@ impl Log {
         };
         kinds.into_iter().filter_map(log).collect()
     }
-}
-
-/// An address as part of a file's name.
-pub(crate) fn file_name(target: &str) -> String {
-    let plain = |letter: char| letter.is_ascii_alphanumeric() || letter == '.';
-    let name: String =
-        target.chars().map(|letter| if plain(letter) { letter } else { '-' }).collect();
-    if name.len() <= NAME_BYTES_MAX {
-        return name;
-    }
-    format!("{}-{:08x}", &name[..NAME_BYTES_MAX], murmur2(name.as_bytes()))
 }

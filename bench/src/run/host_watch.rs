@@ -13,11 +13,14 @@ use millrace_net::client::error::Result;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    backlog::Counters,
-    job::{Clock, Job},
-    observer::{BrokerPlace, Found, Observer},
-    request::Request,
-    stalls::Stalls,
+    clock::Clock,
+    job::Job,
+    observe::{
+        backlog::Counters,
+        observer::{BrokerPlace, Found, Observer},
+        stalls::Stalls,
+    },
+    remote::request::Request,
 };
 use crate::{
     accounting::{

@@ -5,10 +5,7 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use super::{
-    client_set::{ClientSet, Status},
-    job::Job,
-};
+use super::application::{Application, Replies};
 use crate::latency::Distribution;
 
 /// The upper bounds of a histogram's buckets, in microseconds.
@@ -23,6 +20,18 @@ pub struct LiveFigures {
     /// The name of the target under load.
     target: Mutex<String>,
     page: Mutex<String>,
+}
+
+/// The figures of the running load at the end of a second.
+pub(super) struct Snapshot<'s> {
+    /// Records acknowledged in that second.
+    pub rate: u64,
+    pub acknowledged: u64,
+    /// `None` without subscriptions.
+    pub delivered: Option<u64>,
+    pub ack: Distribution,
+    pub end_to_end: Distribution,
+    pub application: Option<&'s Application>,
 }
 
 struct Page {
@@ -62,9 +71,8 @@ impl Page {
         self.line(&format!("{name}_count"), "", count as f64);
     }
 
-    fn application(&mut self, job: &Job) {
-        let Some(application) = &job.local.application else { return };
-        let counts = |it: &super::application::Replies| {
+    fn application(&mut self, application: &Application) {
+        let counts = |it: &Replies| {
             (it.latency.clone(), [it.unanswered, it.repeated, it.late].map(|it| it as f64))
         };
         if let Some((latency, [unanswered, repeated, late])) = application.with_replies(counts) {
@@ -92,31 +100,17 @@ impl LiveFigures {
         target.clone_into(&mut self.target.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// Takes the figures of a second in which `rate` records were acknowledged.
-    pub(super) fn note(
-        &self,
-        job: &Job,
-        clients: &[Box<dyn ClientSet>],
-        status: &Status,
-        rate: u64,
-    ) {
+    /// Replaces the page.
+    pub(super) fn note(&self, now: Snapshot<'_>) {
+        let Snapshot { rate, acknowledged, delivered, ack, end_to_end, application } = now;
         let target = self.target.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let target = target.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
         let mut page = Page { label: format!("target=\"{target}\""), text: String::new() };
-        let [mut ack, mut end_to_end] = [Distribution::new(), Distribution::new()];
-        for checkpoint in clients.iter().filter_map(|it| it.latest_checkpoint()) {
-            ack.add(checkpoint.ack_latency());
-            end_to_end.add(checkpoint.end_to_end_latency());
-        }
         page.value("records_per_second", "Records acknowledged in the last second.", rate as f64);
-        page.value(
-            "acknowledged_records_total",
-            "Records acknowledged.",
-            status.acknowledged as f64,
-        );
+        page.value("acknowledged_records_total", "Records acknowledged.", acknowledged as f64);
         page.histogram("ack_latency_seconds", "From a due time to the acknowledgement.", &ack);
-        if job.subscriptions() > 0 {
-            let delivered = status.delivered as f64;
+        if let Some(delivered) = delivered {
+            let delivered = delivered as f64;
             page.value("delivered_records_total", "Records that the consumers got.", delivered);
             page.histogram(
                 "end_to_end_latency_seconds",
@@ -124,7 +118,9 @@ impl LiveFigures {
                 &end_to_end,
             );
         }
-        page.application(job);
+        if let Some(application) = application {
+            page.application(application);
+        }
         *self.page.lock().unwrap_or_else(PoisonError::into_inner) = page.text;
     }
 }

@@ -3,20 +3,24 @@
 use millrace_net::client::error::Result;
 
 use super::{
-    Campaign, Samples,
-    cluster::ClusterCheck,
-    driver,
+    campaign::Campaign,
+    clients::driver,
     leader::{LeadRequest, Leader},
-    preheat::{JAVA_STEPS, STEP_S},
-    request::without_credentials,
-    tune::{real_client_check, tuning_loads},
+    measure::cluster::ClusterCheck,
+    remote::request::without_credentials,
+    runner::{
+        preheat::{JAVA_STEPS, STEP_S},
+        tune::{real_client_check, tuning_loads},
+    },
 };
 use crate::{
     accounting::prometheus::Endpoint,
     hosts::Hosts,
-    preflight::{Preflight, Volume},
+    preflight::Preflight,
+    records::Samples,
     result::{Lineup, Question},
     scenario::{Driver, Mode, Scenario},
+    volume::Volume,
 };
 
 /// Builds the drivers of `scenario`, so that a failure is known before any broker starts. An

@@ -19,20 +19,22 @@ use millrace_net::{
 };
 
 use super::{
-    client_set::{ClientSet, Local},
+    clients::client_set::{ClientSet, Local},
+    figures::{summary, verdict},
     job::Job,
-    measurement::{Measurement, load},
-    summary, verdict,
+    measure::load,
+    measurement::Measurement,
+    runner::order,
 };
 use crate::{
     latency::{Distribution, microseconds},
     random::Random,
     recording::truth::{self, Truth},
-    report::units,
     result::{Latency, TargetResult},
     scenario::{Driver, Mode, Pacer, Scenario},
     spread::Spread,
     target::Target,
+    units,
 };
 
 const MS: Duration = Duration::from_millis(1);
@@ -158,7 +160,7 @@ pub fn cost(sink: &Target, drivers: &[Driver], repetitions: u32) -> Result<Vec<C
         ([Box::new(Local::default()) as Box<dyn ClientSet>], Vec::new());
     for record_size_bytes in [100, 1_024] {
         let mut results = vec![Vec::new(); drivers.len()];
-        for at in super::order(drivers.len(), repetitions) {
+        for at in order(drivers.len(), repetitions) {
             let scenario = Scenario {
                 mode: Mode::Saturate,
                 driver: drivers[at],

@@ -22,12 +22,11 @@ use millrace_net::client::{
 use serde::Serialize;
 
 use super::{
-    client_set::{ClientSet, Local, Status},
-    clock_anchor::ClockAnchor,
-    job::Clock,
+    clients::client_set::{ClientSet, Local, Status},
+    clock::{Clock, anchor::ClockAnchor},
     leader::{LeadRequest, LeaderService},
-    observer::{Found, Observer},
-    request::{Request, with_credentials},
+    observe::observer::{Found, Observer},
+    remote::request::{Request, with_credentials},
 };
 use crate::{
     broker,
@@ -216,7 +215,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        run::{job::Job, measurement::load, remote::Remote},
+        run::{job::Job, measure::load, remote::Remote},
         scenario::Scenario,
     };
 

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use super::{Action, Fault, Scenario};
 use crate::{
     quantity::{self, Parsed},
     result::Activity,
@@ -73,41 +72,5 @@ impl Activity {
             _ if size.is_multiple_of(MIB) => format!("{} {}MiB", self.name(), size / MIB),
             _ => format!("{} {size}", self.name()),
         }
-    }
-}
-
-impl Fault {
-    /// The activity and its size; `None` for a fault of a node.
-    pub(crate) fn activity(&self) -> Option<(Activity, u64)> {
-        match self.action {
-            Action::Activity(activity, size) => Some((activity, size)),
-            Action::Node(..) => None,
-        }
-    }
-
-    /// The most bytes that it writes, before replication.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.activity().filter(|it| it.0.has_data()).map_or(0, |it| it.1)
-    }
-}
-
-impl Scenario {
-    /// The scheduled events that are not faults of nodes.
-    pub(crate) fn activities(&self) -> impl Iterator<Item = Activity> {
-        self.faults.iter().filter_map(|it| Some(it.activity()?.0))
-    }
-
-    /// Each entry of the schedule, or their number if a report lists them in a table.
-    pub(super) fn describe_events(&self) -> Vec<String> {
-        match self.faults.len() {
-            count @ 2.. if self.has_activities() => vec![format!("{count} events")],
-            _ => self.faults.iter().map(ToString::to_string).collect(),
-        }
-    }
-
-    /// Whether there is such an event. The scenario then runs on any target, and skips what that
-    /// target cannot do.
-    pub(crate) fn has_activities(&self) -> bool {
-        self.activities().next().is_some()
     }
 }

@@ -1,12 +1,16 @@
 //! The settings of a load for the user's own application: its replies, its group and its records.
 
-use std::{collections::BTreeSet, ops::Range, time::Duration};
+use std::{collections::BTreeSet, ops::Range};
 
 use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
 
-use super::{Assignment, Driver, Mode, Pattern, Scenario};
-use crate::{settings::first_broken, templates::Place};
+use super::{
+    choices::{Assignment, Driver, Mode},
+    fields::Scenario,
+    place::Place,
+};
+use crate::{arrivals::Pattern, settings::first_broken};
 
 /// A ramp or a trace is judged in so many parts, unless they would be too short.
 const PARTS: u64 = 10;
@@ -18,41 +22,6 @@ pub(crate) const PART_MIN_S: u64 = 3;
 pub(crate) const LAG_PART_MIN_S: u64 = 15;
 
 impl Scenario {
-    /// Whether the load measures an application, by its replies or by its group.
-    #[must_use]
-    pub fn has_application(&self) -> bool {
-        !self.reply_topic.is_empty() || !self.watch_group.is_empty()
-    }
-
-    /// Whether the records hold only what the user has asked for, so that they have no stamp.
-    #[must_use]
-    pub fn has_own_records(&self) -> bool {
-        self.has_application()
-            || self.has_own_values()
-            || [&self.key_template, &self.key_schema, &self.csv_file]
-                .iter()
-                .any(|it| !it.is_empty())
-    }
-
-    /// Whether the values come from a template or a schema.
-    pub(crate) fn has_own_values(&self) -> bool {
-        !self.value_template.is_empty() || !self.schema.is_empty()
-    }
-
-    /// Whether the topics must exist, because an application reads and writes them. Replies from
-    /// the load's own topic need no application.
-    pub(crate) fn needs_existing_topics(&self) -> bool {
-        !self.watch_group.is_empty() || self.reply_topics().any(|it| it != self.topic)
-    }
-
-    pub(crate) fn reply_topics(&self) -> impl Iterator<Item = &str> {
-        self.reply_topic.split(',').map(str::trim).filter(|it| !it.is_empty())
-    }
-
-    pub(crate) fn reply_timeout(&self) -> Duration {
-        Duration::from_secs(self.reply_timeout_s)
-    }
-
     /// Where a record and where its reply have the unique value, if the load has replies.
     pub(crate) fn match_places(&self) -> Result<Option<(Place, Place)>> {
         let parse = |flag: &str, text: &str| {

@@ -93,3 +93,42 @@ pub enum Assignment {
     /// Each subscription is a temporary consumer group that commits its offsets
     Group,
 }
+
+/// Whose rules the native driver follows when it forms batches and requests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum BatchAs {
+    /// Apache Kafka's Java client
+    #[default]
+    Java,
+    /// librdkafka, and the clients that are built on it
+    Librdkafka,
+}
+
+impl BatchAs {
+    /// The driver that runs the real client.
+    #[must_use]
+    pub fn driver(self) -> Driver {
+        match self {
+            Self::Java => Driver::Java,
+            Self::Librdkafka => Driver::Librdkafka,
+        }
+    }
+}
+
+impl fmt::Display for BatchAs {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.driver().fmt(out)
+    }
+}
+
+/// Which combinations of values are measured.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Design {
+    /// Every combination
+    #[default]
+    Grid,
+    /// A small set of combinations that covers every pair of values
+    Pairwise,
+}

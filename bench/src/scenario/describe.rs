@@ -5,8 +5,10 @@ use std::fmt;
 use clap::ValueEnum;
 
 use super::{
-    BatchAs, Content, Driver, Mode, Pattern, Scenario, conflicts::PRODUCER_FIELDS, setting_name,
+    choices::{BatchAs, Content, Driver, Mode},
+    fields::{PRODUCER_FIELDS, Scenario, setting_name},
 };
+use crate::arrivals::Pattern;
 
 impl fmt::Display for Scenario {
     /// What is put on a broker, in one line for people.
@@ -61,7 +63,7 @@ impl fmt::Display for Scenario {
         }
         out.write_str(&self.describe_records())?;
         out.write_str(&self.describe_transactions())?;
-        if self.pacer == super::Pacer::Spin {
+        if self.pacer == super::choices::Pacer::Spin {
             write!(out, ", spinning pacer")?;
         }
         if !self.faults.is_empty() {
@@ -153,11 +155,11 @@ impl Scenario {
     }
 
     /// The value of the field `key`, or all of its values if it varies.
-    pub(super) fn shown(&self, key: &str, value: impl ToString) -> String {
+    fn shown(&self, key: &str, value: impl ToString) -> String {
         self.varied_values(key).map_or_else(|| value.to_string(), |it| it.replace(',', " or "))
     }
 
-    pub(super) fn counted(&self, key: &str, count: u32, noun: &str) -> String {
+    fn counted(&self, key: &str, count: u32, noun: &str) -> String {
         let count = self.shown(key, count);
         format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
     }
@@ -243,5 +245,71 @@ impl Scenario {
             _ => return None,
         };
         is_unused.then_some(cause)
+    }
+
+    /// How the description of a load starts, if it is a backlog of a known size.
+    fn describe_backlog(&self) -> Option<String> {
+        let is_known = self.mode == Mode::Paced && self.arrivals == Pattern::Constant;
+        let (records, size) = (self.rate * self.duration_s as f64, self.record_size_bytes);
+        (self.has_backlog() && is_known)
+            .then(|| format!("a backlog of {records:.0} records of {size} B"))
+    }
+
+    /// The line for people, if the scenario has named loads or shaped batches.
+    fn describe_shaped(&self) -> Option<String> {
+        let load = match &self.selected_loads().ok()?[..] {
+            [] => self.is_shaped().then(|| self.describe_shape())?,
+            [name] => format!("the load {name}"),
+            names => format!("the loads {}", names.join(", ")),
+        };
+        Some(format!(
+            "{load}, at maximum throughput for {} s after {} s of warm-up, acks={}",
+            self.shown("duration_s", self.duration_s),
+            self.warmup_s,
+            self.shown("acks", &self.acks),
+        ))
+    }
+
+    /// The clients and their requests.
+    pub(crate) fn describe_shape(&self) -> String {
+        format!(
+            "{}, {} in flight, {} {} per request, {} of {} B per batch, {}, {}",
+            self.counted("producers", self.producers, "producer"),
+            self.counted(
+                "max_in_flight",
+                u32::try_from(self.max_in_flight).unwrap_or(u32::MAX),
+                "request"
+            ),
+            self.shown("request_batches", self.request_batches),
+            if self.request_batches == 1 { "batch" } else { "batches" },
+            self.counted("batch_records", self.batch_records, "record"),
+            self.shown("record_size_bytes", self.record_size_bytes),
+            self.counted("partitions", self.partitions.unsigned_abs(), "partition"),
+            self.counted(
+                "consumers",
+                self.consumers.saturating_mul(self.subscriptions),
+                "consumer"
+            ),
+        )
+    }
+
+    /// What the description of a load says about its transactions.
+    fn describe_transactions(&self) -> String {
+        let (records, duration_ms) = (self.transaction_records, self.transaction_duration_ms);
+        let unit = if records == 1 { "record" } else { "records" };
+        match (records, duration_ms) {
+            (0, 0) => String::new(),
+            (_, 0) => format!(", transactions of {records} {unit}"),
+            (0, _) => format!(", transactions of {duration_ms} ms"),
+            _ => format!(", transactions of {records} {unit} or {duration_ms} ms"),
+        }
+    }
+
+    /// Each entry of the schedule, or their number if a report lists them in a table.
+    fn describe_events(&self) -> Vec<String> {
+        match self.faults.len() {
+            count @ 2.. if self.has_activities() => vec![format!("{count} events")],
+            _ => self.faults.iter().map(ToString::to_string).collect(),
+        }
     }
 }

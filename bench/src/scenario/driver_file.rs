@@ -8,7 +8,8 @@ use millrace_net::client::{
 };
 
 use super::{
-    Driver, Scenario,
+    choices::Driver,
+    fields::Scenario,
     yaml::{Document, Entry},
 };
 use crate::quantity::{self, Parsed};

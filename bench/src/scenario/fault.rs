@@ -1,20 +1,17 @@
 //! The events that a scenario schedules: faults such as `kill leader at 10s for 15s`, and
 //! activities such as `bulk-load 2GiB at 40s for 20s`.
 //!
-//! Owns their syntax, which is the same in a file and in a flag, and the rules of a schedule. Knows
-//! no process.
+//! Owns their syntax, which is the same in a file and in a flag. Knows no process.
 
 use std::{fmt, str::FromStr, time::Duration};
 
 use millrace_engine::text::escape_controls;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_net::client::error::ClientError;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use super::{Mode, Scenario};
 use crate::{
     quantity::{self, Parsed},
     result::{Activity, FaultKind, ROLLING_RESTART},
-    settings::first_broken,
 };
 
 const EXAMPLE: &str = "\"kill leader at 10s for 5s\"";
@@ -188,6 +185,19 @@ impl de::Visitor<'_> for FaultVisitor {
 }
 
 impl Fault {
+    /// The activity and its size; `None` for a fault of a node.
+    pub(crate) fn activity(&self) -> Option<(Activity, u64)> {
+        match self.action {
+            Action::Activity(activity, size) => Some((activity, size)),
+            Action::Node(..) => None,
+        }
+    }
+
+    /// The most bytes that it writes, before replication.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.activity().filter(|it| it.0.has_data()).map_or(0, |it| it.1)
+    }
+
     /// An error that names this fault.
     pub(crate) fn error(&self, cause: &str) -> ClientError {
         ClientError::invalid(escape_controls(&format!("faults: \"{self}\": {cause}")))
@@ -212,61 +222,10 @@ impl Fault {
     }
 }
 
-impl Scenario {
-    pub(super) fn validate_faults(&self) -> Result<()> {
-        if self.faults.is_empty() {
-            return Ok(());
-        }
-        let mut properties = self.producer_property.iter();
-        first_broken(&[
-            (self.mode == Mode::Paced, "faults need a load on a fixed schedule; use --mode paced"),
-            (self.keys > 0, "faults need records with keys; add --keys 1000"),
-            (
-                !properties.any(|it| it.trim_start().starts_with("partitioner")),
-                "faults need the default partitioner; remove the partitioner setting",
-            ),
-            (
-                self.topic.is_empty() || !self.has_activities(),
-                "events change only the benchmark's temporary topics; remove --topic",
-            ),
-        ])?;
-        for (index, fault) in self.faults.iter().enumerate() {
-            if let Some(cause) = self.conflict(fault, &self.faults[..index]) {
-                return Err(fault.error(&cause));
-            }
-        }
-        Ok(())
-    }
-
-    fn conflict(&self, fault: &Fault, earlier: &[Fault]) -> Option<String> {
-        if fault.at < self.warmup() {
-            return Some(format!(
-                "times count from the start of the warm-up, which lasts {} s; schedule the fault \
-                 later or lower --warmup",
-                self.warmup_s
-            ));
-        }
-        if fault.end() >= self.end() {
-            return Some(format!(
-                "the load ends at {} s, before this fault is over; raise --duration, or pass an \
-                 earlier schedule with --faults",
-                self.end().as_secs()
-            ));
-        }
-        let are_faults = |it: &&Fault| it.activity().is_none() && fault.activity().is_none();
-        if let Some(previous) = earlier.iter().rfind(are_faults).filter(|it| fault.at < it.end()) {
-            return Some(format!(
-                "it starts before \"{previous}\" is over; list the faults in order, without overlap"
-            ));
-        }
-        let previous = earlier.last().filter(|it| fault.at < it.at)?;
-        Some(format!("it starts before \"{previous}\"; list the events in order"))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::{choices::Mode, fields::Scenario};
 
     fn scenario(faults: &[&str]) -> Scenario {
         let faults = faults.iter().map(|text| text.parse().expect("a fault")).collect();

@@ -1,17 +1,18 @@
 //! The client whose batching the native driver imitates, and that client's names for settings.
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
-use clap::ValueEnum;
 use millrace_engine::text::{escape_controls, split_setting};
 use millrace_net::client::{
     config::ProducerConfig,
     error::{ClientError, Result},
     producer::Batching,
 };
-use serde::{Deserialize, Serialize};
 
-use super::{Driver, Scenario, conflicts::PRODUCER_FIELDS};
+use super::{
+    choices::{BatchAs, Driver},
+    fields::{PRODUCER_FIELDS, Scenario},
+};
 use crate::{compression, settings::lacking};
 
 /// The settings of librdkafka that [`Batching`] holds.
@@ -19,45 +20,7 @@ const BATCH_RECORDS: &str = "batch.num.messages";
 const QUEUED_RECORDS: &str = "queue.buffering.max.messages";
 const STICKY_MS: &str = "sticky.partitioning.linger.ms";
 
-/// Whose rules the native driver follows when it forms batches and requests.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub enum BatchAs {
-    /// Apache Kafka's Java client
-    #[default]
-    Java,
-    /// librdkafka, and the clients that are built on it
-    Librdkafka,
-}
-
-impl BatchAs {
-    /// The driver that runs the real client.
-    #[must_use]
-    pub fn driver(self) -> Driver {
-        match self {
-            Self::Java => Driver::Java,
-            Self::Librdkafka => Driver::Librdkafka,
-        }
-    }
-}
-
-impl fmt::Display for BatchAs {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.driver().fmt(out)
-    }
-}
-
 impl Scenario {
-    /// The client that runs the load, or that the native driver imitates.
-    #[must_use]
-    pub fn client(&self) -> BatchAs {
-        match self.driver {
-            Driver::Native => self.batch_as,
-            Driver::Java => BatchAs::Java,
-            Driver::Librdkafka => BatchAs::Librdkafka,
-        }
-    }
-
     /// The rules of the native producer. Fails if a setting of them is no number.
     pub(crate) fn batching(&self) -> Result<Batching> {
         if self.client() == BatchAs::Java {

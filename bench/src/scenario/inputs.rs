@@ -9,10 +9,10 @@ use millrace_net::client::{
 };
 
 use super::{
-    Effort, Overrides, Pattern, Scenario, driver_file, library, openmessaging, present,
-    yaml::Document,
+    driver_file, fields::Scenario, library, openmessaging, overrides::Overrides, present,
+    tuning::Effort, yaml::Document,
 };
-use crate::arrivals::read_trace;
+use crate::arrivals::{Pattern, read_trace};
 
 /// The number of keys for a scenario that has faults and no keys.
 const KEYS_FOR_FAULTS: u64 = 10_000;
@@ -171,4 +171,15 @@ fn check_trace(scenario: &Scenario) -> Result<Option<String>> {
             instants.len()
         )
     }))
+}
+
+impl Scenario {
+    /// The scenario of this name, or in this file: TOML, or a workload of the OpenMessaging
+    /// Benchmark if its name ends in `.yaml`. [`Inputs`] also has the notices about the file.
+    ///
+    /// # Errors
+    /// When there is none, or with the line that says nothing known.
+    pub fn find(word: &str) -> Result<Self> {
+        Ok(Inputs::read(&[word], None, &Default::default(), None)?.scenario)
+    }
 }

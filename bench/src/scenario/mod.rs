@@ -3,505 +3,72 @@
 //! Owns names, defaults and bounds of all fields. Each is a key of a scenario file and a flag of
 //! the command line at once, so that neither can do what the other cannot. Knows no broker. A field
 //! that contradicts another is one line of error before anything is sent.
+//!
+//! The parts form a stack, and each uses only earlier ones. `tests/tidy` has the exact order.
+//!
+//! | Layer | Parts |
+//! |---|---|
+//! | The syntax of single values | `choices`, `activity`, `fault`, `delay`, `place` |
+//! | The struct | `fields`, `kinds` |
+//! | What follows from it | `sizes`, `rate_steps`, `settle`, `file`, `imitation`, `clients` |
+//! | Its rules | `application`, `events`, `records`, `shaped`, `transactions`, `limit`, `check` |
+//! | Several loads in one | `named_loads`, `sweep`, `backlog`, `present`, `tuning` |
+//! | Text for people | `describe`, `conflicts` |
+//! | Reading | `overrides`, `yaml`, `driver_file`, `openmessaging`, `library`, `inputs` |
 
 mod activity;
 mod application;
-pub(crate) mod backlog;
+mod backlog;
 mod check;
 mod choices;
+mod clients;
 mod conflicts;
+mod delay;
 mod describe;
 mod driver_file;
+mod events;
 mod fault;
+mod fields;
+mod file;
 mod imitation;
 mod inputs;
+mod kinds;
 mod library;
+mod limit;
 mod named_loads;
 mod openmessaging;
 mod overrides;
+mod place;
 mod present;
 mod rate_steps;
+mod records;
+mod settle;
 mod shaped;
+mod sizes;
 mod sweep;
 mod transactions;
 mod tuning;
 mod yaml;
 
-use std::time::Duration;
-
 pub(crate) use application::{LAG_PART_MIN_S, PART_MIN_S};
-pub use choices::{Assignment, Content, Driver, Durability, Mode, Pacer};
-use clap::Args;
+pub use choices::{Assignment, BatchAs, Content, Design, Driver, Durability, Mode, Pacer};
 pub(crate) use describe::effective_settings;
 pub use fault::Fault;
 pub(crate) use fault::{Action, NodeChoice};
-pub use imitation::BatchAs;
+pub use fields::Scenario;
+pub(crate) use fields::setting_name;
 pub use inputs::{Inputs, Tuning};
 pub use library::names;
-use millrace_engine::text::escape_controls;
-use millrace_net::client::error::{ClientError, Result};
+pub(crate) use limit::{Latencies, Limit};
 pub use overrides::Overrides;
+pub(crate) use place::{Path, Place};
 pub(crate) use rate_steps::Timetable;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
-pub use sweep::Design;
-pub(crate) use sweep::setting_name;
+pub(crate) use records::SKEWED_KEYS_MAX;
+#[cfg(test)]
+pub(crate) use sizes::JSON_BYTES_MIN;
+pub(crate) use sizes::Sizes;
 pub(crate) use tuning::Axis;
 pub use tuning::Effort;
-
-use crate::{
-    arrivals::{Arrivals, Pattern, Shape, read_trace},
-    quantity::{self, field},
-    secrets,
-};
-
-const APPLICATION: &str = "Your application";
-
-/// A load, in every detail. The flags override the scenario's own.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, Args)]
-#[serde(default, deny_unknown_fields)]
-pub struct Scenario {
-    /// Name, for reports.
-    #[arg(skip)]
-    pub name: String,
-    /// What it is for, in a sentence.
-    #[arg(skip)]
-    pub description: String,
-    /// How to generate the load
-    #[arg(long, value_enum)]
-    pub mode: Mode,
-    /// Total records per second across all producers, such as 500 or 20k, or bytes of values, such
-    /// as 50MB/s
-    #[arg(long, value_name = "RECORDS/S", value_parser = quantity::rate)]
-    #[serde(deserialize_with = "field::any_rate")]
-    pub rate: f64,
-    /// The bytes of values per second from which `rate` follows; 0 if that was given in records.
-    #[arg(skip)]
-    #[serde(deserialize_with = "field::count")]
-    pub byte_rate: u64,
-    /// Rates and their lengths in place of --rate, such as 5k:30s,40k:10s; they repeat until the
-    /// run ends
-    #[arg(long, value_name = "RATE:TIME,...")]
-    pub rate_steps: String,
-    /// How send times are distributed
-    #[arg(long, value_enum)]
-    pub arrivals: Pattern,
-    /// Interval between bursts in ms, for --arrivals bursts
-    #[arg(long, value_name = "MS", value_parser = quantity::milliseconds)]
-    #[serde(deserialize_with = "field::milliseconds")]
-    pub burst_period_ms: u64,
-    /// Initial records per second for --arrivals ramp; the ramp ends at --rate
-    #[arg(long, value_name = "RECORDS/S", value_parser = quantity::rate)]
-    #[serde(deserialize_with = "field::rate")]
-    pub ramp_from: f64,
-    /// File with one send time per line, in seconds since the start, for --arrivals trace
-    #[arg(long, value_name = "FILE")]
-    pub trace: String,
-    /// Length of the measurement after the warm-up, in seconds or with a unit, such as 5m
-    #[arg(long = "duration", value_name = "SECONDS", value_parser = quantity::seconds)]
-    #[serde(deserialize_with = "field::seconds")]
-    pub duration_s: u64,
-    /// Length of the unmeasured warm-up, in seconds
-    #[arg(long = "warmup", value_name = "SECONDS", value_parser = quantity::seconds)]
-    #[serde(deserialize_with = "field::seconds")]
-    pub warmup_s: u64,
-    /// The most seconds of unmeasured load on a Kafka that is started for the run; that load ends
-    /// sooner if its CPU time per record settles, and --preheat gives it a fixed length
-    #[arg(long = "preheat-limit", value_name = "SECONDS", value_parser = quantity::seconds)]
-    #[serde(deserialize_with = "field::seconds")]
-    pub preheat_limit_s: u64,
-    /// Number of measurements per target; several targets run in rotating order
-    #[arg(long, value_name = "N")]
-    pub repetitions: u32,
-    /// Size of each record's value, in bytes or with a unit, such as 16k or 1MiB
-    #[arg(long = "record-size", value_name = "BYTES", value_parser = quantity::bytes)]
-    #[serde(deserialize_with = "field::bytes")]
-    pub record_size_bytes: usize,
-    /// Sizes or ranges of sizes with their weights, in place of --record-size, such as
-    /// 200:70,1k-4k:25,64k:5
-    #[arg(long, value_name = "BYTES:WEIGHT,...")]
-    pub record_sizes: String,
-    /// What the values hold
-    #[arg(long, value_enum)]
-    pub payload: Content,
-    /// The share of each value that is random, from 0 to 1; the rest is zeros, so the values
-    /// compress to about this share
-    #[arg(long, value_name = "SHARE")]
-    pub random_bytes_ratio: f64,
-    /// Send the lines of this text file, the documents of a .json or .jsonl file, a binary file as
-    /// one value, or each file of a directory
-    #[arg(long, value_name = "FILE")]
-    pub payload_file: String,
-    /// Send the newest values of this topic, with its spread of keys, partitions and replicas; it
-    /// is on the first target unless an address follows
-    #[arg(long, value_name = "TOPIC[@HOST:PORT]")]
-    pub payload_topic: String,
-    /// A header of every record; may be repeated
-    #[arg(long, value_name = "NAME=VALUE")]
-    pub header: Vec<String>,
-    /// Number of distinct keys; 0 sends records without a key
-    #[arg(long, value_name = "N", value_parser = quantity::count)]
-    #[serde(deserialize_with = "field::count")]
-    pub keys: u64,
-    /// Draw keys from a Zipf distribution with this exponent, such as 1; 0 uses them in turn
-    #[arg(long, value_name = "EXPONENT")]
-    pub key_skew: f64,
-    /// Topic to use and keep; if empty, each run creates and deletes a temporary topic
-    #[arg(long, value_name = "NAME")]
-    pub topic: String,
-    /// Number of topics, which share the rate, the producers and the consumers; with --topic, they
-    /// are named NAME-0, NAME-1 and so on
-    #[arg(long, value_name = "N")]
-    pub topics: u32,
-    /// Partition count of each topic that is created
-    #[arg(long, value_name = "N")]
-    pub partitions: i32,
-    /// Replication factor if the topic is created; -1 uses the broker's default
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
-    pub replication_factor: i16,
-    /// What an acknowledgement guarantees, if the topic is created
-    #[arg(long, value_enum)]
-    pub durability: Durability,
-    /// A topic setting, applied if the topic is created; may be repeated
-    #[arg(long, value_name = "NAME=VALUE")]
-    pub topic_config: Vec<String>,
-    /// Number of producers, each with its own connections
-    #[arg(long, value_name = "N")]
-    pub producers: u32,
-    /// Number of independent consumer sets that each read every record; 0, with --consumers 0,
-    /// skips the delivery check
-    #[arg(long, value_name = "N")]
-    pub subscriptions: u32,
-    /// Consumers per subscription, which share its partitions; 0 reads only after the run, to check
-    /// delivery
-    #[arg(long, value_name = "N")]
-    pub consumers: u32,
-    /// Start the consumers this many seconds late, so that they must catch up; with `end`, they
-    /// start after the producers have finished, and their read of the backlog is measured
-    #[arg(long = "consumer-delay", value_name = "SECONDS", value_parser = backlog::parse_delay)]
-    #[serde(deserialize_with = "backlog::read_delay", serialize_with = "backlog::write_delay")]
-    pub consumer_delay_s: u64,
-    /// How consumers get their partitions
-    #[arg(long, value_enum)]
-    pub assignment: Assignment,
-    /// The time that a consumer spends on each record, in microseconds or with a unit, such as 2ms
-    #[arg(long, value_name = "US", value_parser = quantity::microseconds)]
-    #[serde(deserialize_with = "field::microseconds")]
-    pub consumer_work_us: u64,
-    /// Required acknowledgements: 0, 1, or all (-1)
-    #[arg(long, allow_negative_numbers = true, value_parser = quantity::acks)]
-    #[serde(deserialize_with = "field::acks")]
-    pub acks: String,
-    /// How long a batch waits for more records, in ms (linger.ms)
-    #[arg(long, value_name = "MS", value_parser = quantity::milliseconds)]
-    #[serde(deserialize_with = "field::milliseconds")]
-    pub linger_ms: u64,
-    /// Maximum batch size in bytes (batch.size)
-    #[arg(long = "batch-size", value_name = "BYTES", value_parser = quantity::bytes)]
-    #[serde(deserialize_with = "field::bytes")]
-    pub batch_size_bytes: usize,
-    /// Send shaped batches of exactly this many records, from many connections on each thread;
-    /// needs --mode saturate, and 0 batches as a real client does
-    #[arg(long, value_name = "N")]
-    pub batch_records: u32,
-    /// With --batch-records, the batches in each request, each for another partition
-    #[arg(long, value_name = "N")]
-    pub request_batches: u32,
-    /// With --batch-records, end each load after this many bytes of values; 0 sets no limit
-    #[arg(long = "write-limit", value_name = "BYTES", value_parser = quantity::bytes)]
-    #[serde(deserialize_with = "field::bytes")]
-    pub write_limit_bytes: usize,
-    /// A load of shaped batches with its own flags, such as "tiny: batch-records=1 producers=50";
-    /// may be repeated
-    #[arg(long, value_name = "NAME: FLAG=VALUE ...")]
-    pub named_load: Vec<String>,
-    /// Which named loads to measure; `capacity` has single-records, keyed, keyed-consumers,
-    /// small-records and full-batches [default: all]
-    #[arg(long, value_name = "NAME,...")]
-    pub load: String,
-    /// Maximum unacknowledged requests per connection (max.in.flight.requests.per.connection)
-    #[arg(long, value_name = "N")]
-    pub max_in_flight: usize,
-    /// Compression codec: none, gzip, snappy, lz4 or zstd; see --payload for values that compress
-    #[arg(long, value_name = "CODEC")]
-    pub compression_type: String,
-    /// Send in transactions, and commit each after this many records; 0 sets no such limit
-    #[arg(long, value_name = "N", value_parser = quantity::count)]
-    #[serde(deserialize_with = "field::count")]
-    pub transaction_records: u64,
-    /// Send in transactions, and commit each after this many ms; 0 sets no such limit
-    #[arg(long, value_name = "MS", value_parser = quantity::milliseconds)]
-    #[serde(deserialize_with = "field::milliseconds")]
-    pub transaction_duration_ms: u64,
-    /// Any other producer setting, with Kafka's name; may be repeated
-    #[arg(long, value_name = "NAME=VALUE")]
-    pub producer_property: Vec<String>,
-    /// A consumer setting, with Kafka's name; may be repeated
-    #[arg(long, value_name = "NAME=VALUE")]
-    pub consumer_property: Vec<String>,
-    /// Client library that generates the load
-    #[arg(long, value_enum)]
-    pub driver: Driver,
-    /// The client whose batches and requests the native driver imitates, and for which `tune`
-    /// gives advice
-    #[arg(long, visible_alias = "client", value_enum, value_name = "CLIENT")]
-    pub batch_as: BatchAs,
-    /// The version of the real Java client, such as 3.9.1 [default: that of the `kafka` target]
-    #[arg(long, value_name = "VERSION")]
-    pub client_version: String,
-    /// How the load generator waits for the next record
-    #[arg(long, value_enum)]
-    pub pacer: Pacer,
-    /// Random seed
-    #[arg(long, value_name = "N")]
-    pub seed: u64,
-    /// Comma-separated faults for the nodes that the benchmark starts, such as "kill leader at 10s
-    /// for 5s", "pause 2 at 30s for 2s" or "rolling-restart at 40s"; or events on any cluster, such
-    /// as "bulk-load 2GiB at 10s for 20s" or "segment-roll at 40s"; they replace the scenario's
-    #[arg(long, alias = "fault", value_name = "FAULT", value_delimiter = ',')]
-    #[arg(visible_alias = "events", alias = "event")]
-    #[serde(alias = "events")]
-    pub faults: Vec<Fault>,
-    /// A flag or a producer, consumer or topic setting to sweep, such as linger.ms=0,5,20; may be
-    /// repeated
-    #[arg(long, value_name = "NAME=VALUE,...")]
-    pub vary: Vec<String>,
-    /// Which combinations of the --vary values to measure
-    #[arg(long, value_enum)]
-    pub design: Design,
-    /// Exit with code 4 unless a figure keeps this limit, such as p99=20ms, end-to-end.p99.9=1s,
-    /// rate=50k, duplicated=0 or bulk-load.p99=50ms, or for an application reply.p99=200ms,
-    /// unanswered=0.1% or lag=30s; may be repeated
-    #[arg(long, value_name = "FIGURE=VALUE")]
-    pub limit: Vec<String>,
-    /// Time each record of --topic until your application's reply is in this topic, or in one of
-    /// several with commas
-    #[arg(long, value_name = "NAME", help_heading = APPLICATION)]
-    pub reply_topic: String,
-    /// Where a record has the unique value that its reply repeats: key, header:NAME or field:PATH
-    /// [default: key]
-    #[arg(long, value_name = "PLACE", help_heading = APPLICATION)]
-    pub r#match: String,
-    /// Where the reply has that value [default: as --match]
-    #[arg(long, value_name = "PLACE", help_heading = APPLICATION)]
-    pub reply_match: String,
-    /// A record without a reply after so many seconds is unanswered [default: 10]
-    #[arg(long = "reply-timeout", value_name = "SECONDS", value_parser = quantity::seconds)]
-    #[arg(help_heading = APPLICATION)]
-    #[serde(deserialize_with = "field::seconds")]
-    pub reply_timeout_s: u64,
-    /// Measure the lag of your application's group, without joining it
-    #[arg(long, value_name = "NAME", help_heading = APPLICATION)]
-    pub watch_group: String,
-    /// The key of each record, as for --value-template
-    #[arg(long, value_name = "TEXT|FILE", help_heading = APPLICATION)]
-    pub key_template: String,
-    /// The value of each record, with the placeholders {{seq}}, {{uuid}}, {{id}}, {{time}},
-    /// {{number 1 100}}, {{choice a,b,c}} and {{csv COLUMN}}
-    #[arg(long, value_name = "TEXT|FILE", help_heading = APPLICATION)]
-    pub value_template: String,
-    /// The rows for {{csv COLUMN}}, which the records get in turn
-    #[arg(long, value_name = "FILE", help_heading = APPLICATION)]
-    pub csv_file: String,
-    /// The separator of --csv-file: ',', ';', '|' or tab [default: ,]
-    #[arg(long, value_name = "CHAR", help_heading = APPLICATION)]
-    pub csv_separator: String,
-    /// Encode the values with this schema of the registry; without a template they are generated
-    #[arg(long, value_name = "SUBJECT[:VERSION]", help_heading = APPLICATION)]
-    pub schema: String,
-    /// The same for the keys
-    #[arg(long, value_name = "SUBJECT[:VERSION]", help_heading = APPLICATION)]
-    pub key_schema: String,
-    /// The message of a Protobuf --schema [default: the first]
-    #[arg(long, value_name = "NAME", help_heading = APPLICATION)]
-    pub message: String,
-}
-
-/// The defaults, but for the three texts that a constant cannot hold.
-const DEFAULTS: Scenario = Scenario {
-    name: String::new(),
-    description: String::new(),
-    mode: Mode::Paced,
-    rate: 1_000.0,
-    byte_rate: 0,
-    arrivals: Pattern::Constant,
-    burst_period_ms: 100,
-    ramp_from: 0.0,
-    trace: String::new(),
-    duration_s: 30,
-    warmup_s: 5,
-    preheat_limit_s: 120,
-    repetitions: 1,
-    record_size_bytes: 1_024,
-    keys: 0,
-    topic: String::new(),
-    topics: 1,
-    partitions: 12,
-    replication_factor: -1,
-    durability: Durability::Broker,
-    topic_config: Vec::new(),
-    producers: 1,
-    subscriptions: 1,
-    consumers: 1,
-    consumer_delay_s: 0,
-    acks: String::new(),
-    linger_ms: 5,
-    batch_size_bytes: 16_384,
-    batch_records: 0,
-    request_batches: 1,
-    write_limit_bytes: 0,
-    named_load: Vec::new(),
-    load: String::new(),
-    max_in_flight: 5,
-    compression_type: String::new(),
-    transaction_records: 0,
-    transaction_duration_ms: 0,
-    producer_property: Vec::new(),
-    consumer_property: Vec::new(),
-    driver: Driver::Native,
-    batch_as: BatchAs::Java,
-    client_version: String::new(),
-    pacer: Pacer::Sleep,
-    seed: 1,
-    faults: Vec::new(),
-    vary: Vec::new(),
-    design: Design::Grid,
-    rate_steps: String::new(),
-    record_sizes: String::new(),
-    payload: Content::Random,
-    random_bytes_ratio: 1.0,
-    payload_file: String::new(),
-    payload_topic: String::new(),
-    header: Vec::new(),
-    key_skew: 0.0,
-    assignment: Assignment::Manual,
-    consumer_work_us: 0,
-    limit: Vec::new(),
-    reply_topic: String::new(),
-    r#match: String::new(),
-    reply_match: String::new(),
-    reply_timeout_s: 10,
-    watch_group: String::new(),
-    key_template: String::new(),
-    value_template: String::new(),
-    csv_file: String::new(),
-    csv_separator: String::new(),
-    schema: String::new(),
-    key_schema: String::new(),
-    message: String::new(),
-};
-
-impl Default for Scenario {
-    fn default() -> Self {
-        let [name, acks, compression_type] = ["custom", "all", "none"].map(str::to_owned);
-        Self { name, acks, compression_type, ..DEFAULTS }
-    }
-}
-
-impl Scenario {
-    /// The scenario of this name, or in this file: TOML, or a workload of the OpenMessaging
-    /// Benchmark if its name ends in `.yaml`. [`Inputs`] also has the notices about the file.
-    ///
-    /// # Errors
-    /// When there is none, or with the line that says nothing known.
-    pub fn find(word: &str) -> Result<Self> {
-        Ok(Inputs::read(&[word], None, &Default::default(), None)?.scenario)
-    }
-
-    /// Reads a scenario file; `origin` is its name, for errors.
-    ///
-    /// # Errors
-    /// With the line that says nothing known.
-    pub fn parse(origin: &str, text: &str) -> Result<Self> {
-        // A whole table could not hold the largest seeds.
-        #[derive(Deserialize)]
-        struct Written {
-            rate: Option<toml::Value>,
-            linger_ms: Option<toml::Value>,
-        }
-        let mut scenario: Self = parse_toml(origin, text)?;
-        let written: Written = parse_toml(origin, text)?;
-        if written.linger_ms.is_none() && !scenario.reply_topic.is_empty() {
-            scenario.linger_ms = 0;
-        }
-        if let Some(toml::Value::String(rate)) = written.rate {
-            scenario.byte_rate = quantity::Rate::bytes_in(&rate);
-        }
-        scenario.settle_rate();
-        Ok(scenario)
-    }
-
-    /// The fields as a file that [`Scenario::parse`] reads.
-    #[must_use]
-    pub fn to_toml(&self) -> String {
-        toml::to_string(self).expect("numbers, words and lists of words are TOML")
-    }
-
-    /// When the load ends, since its start.
-    #[must_use]
-    pub fn end(&self) -> Duration {
-        self.warmup().saturating_add(Duration::from_secs(self.duration_s))
-    }
-
-    /// When the measurement begins, since the start of the load.
-    #[must_use]
-    pub fn warmup(&self) -> Duration {
-        Duration::from_secs(self.warmup_s)
-    }
-
-    /// Whether the values come from a file, a topic, a template or a schema.
-    pub(crate) fn has_samples(&self) -> bool {
-        !self.payload_file.is_empty() || !self.payload_topic.is_empty() || self.has_own_values()
-    }
-
-    /// Whether each subscription is a consumer group.
-    pub(crate) fn joins_groups(&self) -> bool {
-        self.assignment == Assignment::Group && self.consumers > 0 && !self.is_queue()
-    }
-
-    /// The schedule, without the steps of its rate.
-    ///
-    /// # Errors
-    /// When the trace cannot be read.
-    pub fn schedule(&self) -> Result<Arrivals> {
-        let rate = self.rate;
-        let shape = match self.arrivals {
-            Pattern::Constant => Shape::Constant { rate },
-            Pattern::Poisson => Shape::Poisson { rate, seed: self.seed },
-            Pattern::Bursts => {
-                Shape::Bursts { rate, period: Duration::from_millis(self.burst_period_ms) }
-            }
-            Pattern::Ramp => Shape::Ramp { from: self.ramp_from, to: rate },
-            Pattern::Trace => Shape::Trace { instants: read_trace(&self.trace)? },
-        };
-        Ok(Arrivals { end: self.end(), producers: self.producers, shape })
-    }
-}
-
-/// The message of a TOML error, without the names of Rust's types.
-fn plain_cause(message: &str) -> String {
-    let Some((found, kind)) = message.rsplit_once(", expected ") else { return message.to_owned() };
-    let is_range = found.starts_with("invalid value");
-    let expected = match kind {
-        "u32" | "u64" | "usize" if is_range => "a whole number from 0 that is not too large",
-        "i16" | "i32" if is_range => "a smaller whole number",
-        "i16" | "i32" | "u32" | "u64" | "usize" => "a whole number without quotes",
-        "f64" => "a number without quotes",
-        "a string" => "text in quotes",
-        "a sequence" => "a list in square brackets",
-        other => other,
-    };
-    format!("{found}, expected {expected}")
-}
-
-/// Reads a scenario file; `origin` is its name, for errors.
-fn parse_toml<T: DeserializeOwned>(origin: &str, text: &str) -> Result<T> {
-    toml::from_str(text).map_err(|error| {
-        let at = error.span().map_or(0, |span| span.start);
-        let line = 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
-        let cause = secrets::hidden(&plain_cause(error.message()));
-        ClientError::invalid(escape_controls(&format!("{origin}:{line}: {cause}")))
-    })
-}
 
 #[cfg(test)]
 mod tests;

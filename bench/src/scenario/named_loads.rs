@@ -3,7 +3,10 @@
 use millrace_engine::text::{escape_controls, split_setting};
 use millrace_net::client::error::{ClientError, Result};
 
-use super::{Mode, Scenario, sweep::field};
+use super::{
+    choices::Mode,
+    fields::{Scenario, field},
+};
 use crate::settings::first_broken;
 
 /// The key that selects named loads, and the name of that setting in a point.

@@ -9,12 +9,13 @@ use millrace_engine::config::nearest;
 use millrace_net::client::error::{ClientError, Result};
 
 use super::{
-    Mode, Scenario,
+    choices::Mode,
+    fields::Scenario,
     yaml::{Document, Entry},
 };
-use crate::records::PayloadFile;
 use crate::{
     payload::{MIN_BYTES, PRODUCERS_MAX},
+    payload_file::PayloadFile,
     quantity::{self, Parsed},
 };
 

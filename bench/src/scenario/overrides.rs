@@ -2,7 +2,11 @@
 
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 
-use super::{Mode, Scenario, backlog, sweep::FIELDS};
+use super::{
+    backlog,
+    choices::Mode,
+    fields::{FIELDS, Scenario},
+};
 use crate::quantity::{self, WithByteRate};
 
 /// The flags of a command line that are fields of a scenario.

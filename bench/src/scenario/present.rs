@@ -12,7 +12,10 @@ use millrace_net::client::{
     error::{ClientError, Result},
 };
 
-use super::{BatchAs, Scenario, conflicts::PRODUCER_FIELDS};
+use super::{
+    choices::BatchAs,
+    fields::{PRODUCER_FIELDS, Scenario},
+};
 use crate::quantity::Parsed;
 
 /// librdkafka's default of `batch.size`, and of the requests in flight without idempotence.
@@ -98,6 +101,15 @@ impl Scenario {
         }
         self.producer_property.extend(settings);
         self.fold_properties();
+    }
+
+    /// Whether any point has `enable.idempotence=true`. Varied values win over a property.
+    pub(super) fn asks_for_idempotence(&self) -> bool {
+        let settings = self.producer_property.iter().chain(&self.vary);
+        let last = settings
+            .filter_map(|it| split_setting(it))
+            .rfind(|it| it.0.trim_start_matches("producer:") == "enable.idempotence");
+        last.is_some_and(|it| it.1.split(',').any(|it| it.trim().eq_ignore_ascii_case("true")))
     }
 }
 

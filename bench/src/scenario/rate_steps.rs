@@ -6,9 +6,9 @@ use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 
-use super::Scenario;
+use super::fields::Scenario;
 use crate::{
-    arrivals::Arrivals,
+    arrivals::{Arrivals, Pattern, Shape, read_trace},
     quantity::{self, Rate},
 };
 
@@ -132,6 +132,24 @@ impl Scenario {
         let mut arrivals = Self { rate, ..self.clone() }.schedule()?;
         arrivals.end = arrivals.end.saturating_add(Duration::from_secs_f64(totals(&steps).1));
         Ok(Timetable { arrivals, steps, end: self.end() })
+    }
+
+    /// The schedule, without the steps of its rate.
+    ///
+    /// # Errors
+    /// When the trace cannot be read.
+    pub fn schedule(&self) -> Result<Arrivals> {
+        let rate = self.rate;
+        let shape = match self.arrivals {
+            Pattern::Constant => Shape::Constant { rate },
+            Pattern::Poisson => Shape::Poisson { rate, seed: self.seed },
+            Pattern::Bursts => {
+                Shape::Bursts { rate, period: Duration::from_millis(self.burst_period_ms) }
+            }
+            Pattern::Ramp => Shape::Ramp { from: self.ramp_from, to: rate },
+            Pattern::Trace => Shape::Trace { instants: read_trace(&self.trace)? },
+        };
+        Ok(Arrivals { end: self.end(), producers: self.producers, shape })
     }
 }
 

@@ -1,8 +1,7 @@
 //! The points of a sweep: a scenario with some of its fields at several values.
 
-use std::{collections::BTreeSet, sync::LazyLock};
+use std::collections::BTreeSet;
 
-use clap::ValueEnum;
 use millrace_engine::{
     config::topic_definition,
     text::{is_secret, split_setting},
@@ -13,19 +12,16 @@ use millrace_net::client::{
     security::ClientSecurity,
     transaction::TransactionConfig,
 };
-use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
 use super::{
-    Scenario,
-    conflicts::{PRODUCER_FIELDS, remove},
+    choices::Design,
+    fields::{PRODUCER_FIELDS, Scenario, field},
+    file::plain_cause,
     named_loads::{LOAD, NamedLoads},
+    settle::remove,
 };
 use crate::{compression, quantity::Rate, settings::setting};
-
-/// Every key of a scenario, with its default.
-pub(super) static FIELDS: LazyLock<Table> =
-    LazyLock::new(|| Table::try_from(Scenario::default()).unwrap_or_default());
 
 /// Most points of a grid that is run, and of one that pairs are picked from.
 const POINTS_MAX: usize = 1_000;
@@ -36,17 +32,6 @@ const OF_TOPICS: [&str; 3] = ["partitions", "replication_factor", "durability"];
 
 /// Fields that give the user's own records.
 const OF_TEMPLATES: [&str; 3] = ["key_template", "value_template", "csv_file"];
-
-/// Which combinations of values are measured.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub enum Design {
-    /// Every combination
-    #[default]
-    Grid,
-    /// A small set of combinations that covers every pair of values
-    Pairwise,
-}
 
 impl Scenario {
     /// Each point with its settings, as `name=value`; without `vary`, the scenario itself.
@@ -242,25 +227,6 @@ impl Varied {
     }
 }
 
-/// The key that `name` stands for, written as in a file, as a flag or as Kafka's setting.
-pub(super) fn field(name: &str) -> Option<String> {
-    let of_producer = name
-        .strip_prefix("producer:")
-        .filter(|name| PRODUCER_FIELDS.iter().any(|it| it.0 == *name));
-    let plain = of_producer
-        .unwrap_or(name)
-        .trim_end_matches(".requests.per.connection")
-        .replace(['.', '-'], "_");
-    let mut keys = ["", "_bytes", "_s", "_type"].into_iter().map(|unit| format!("{plain}{unit}"));
-    keys.find(|key| FIELDS.get(key).is_some_and(|it| !it.is_array()))
-}
-
-/// The one name that results give to what `--vary` calls `typed`: Kafka's, or the scenario's key.
-pub(crate) fn setting_name(typed: &str) -> String {
-    let Some(key) = field(typed) else { return typed.to_owned() };
-    PRODUCER_FIELDS.iter().find(|it| it.2 == key).map_or(key, |it| it.0.to_owned())
-}
-
 fn set(fields: &mut Table, key: &str, text: &str) {
     if key == "rate" {
         fields.insert("byte_rate".to_owned(), Rate::bytes_in(text).to_string().into());
@@ -289,9 +255,8 @@ fn point(
         }
         settings.push(format!("{}={text}", factor.name));
     }
-    let read = fields
-        .try_into::<Scenario>()
-        .map_err(|it| ClientError::invalid(super::plain_cause(it.message())));
+    let read =
+        fields.try_into::<Scenario>().map_err(|it| ClientError::invalid(plain_cause(it.message())));
     let complete = |mut scenario: Scenario| {
         properties.into_iter().for_each(|(owner, it)| scenario.list(owner).push(it));
         let scenario = Scenario { byte_rate: 0, ..scenario.settled() };

@@ -1,4 +1,4 @@
-use clap::{Command, FromArgMatches};
+use clap::{Args, Command, FromArgMatches};
 
 use super::*;
 

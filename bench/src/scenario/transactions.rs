@@ -2,15 +2,13 @@
 
 use millrace_net::client::{error::Result, transaction::TransactionConfig};
 
-use super::{Driver, Pacer, Scenario};
+use super::{
+    choices::{Driver, Pacer},
+    fields::Scenario,
+};
 use crate::settings::{first_broken, setting};
 
 impl Scenario {
-    /// Whether the producers send in transactions.
-    pub(crate) fn has_transactions(&self) -> bool {
-        self.transaction_records > 0 || self.transaction_duration_ms > 0
-    }
-
     /// The transaction settings among the producer properties.
     pub(crate) fn transactions(&self) -> Result<TransactionConfig> {
         let mut config = TransactionConfig::default();
@@ -41,17 +39,5 @@ impl Scenario {
             ),
             (self.pacer == Pacer::Sleep, "transactions need --pacer sleep"),
         ])
-    }
-
-    /// What the description of a load says about its transactions.
-    pub(super) fn describe_transactions(&self) -> String {
-        let (records, duration_ms) = (self.transaction_records, self.transaction_duration_ms);
-        let unit = if records == 1 { "record" } else { "records" };
-        match (records, duration_ms) {
-            (0, 0) => String::new(),
-            (_, 0) => format!(", transactions of {records} {unit}"),
-            (0, _) => format!(", transactions of {duration_ms} ms"),
-            _ => format!(", transactions of {records} {unit} or {duration_ms} ms"),
-        }
     }
 }

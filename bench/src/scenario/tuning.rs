@@ -1,9 +1,11 @@
 //! The settings and the values that `millrace bench tune` explores.
 
-use millrace_engine::text::split_setting;
 use millrace_net::client::error::{ClientError, Result};
 
-use super::{BatchAs, Content, Design, Mode, Scenario, conflicts::PRODUCER_FIELDS, setting_name};
+use super::{
+    choices::{BatchAs, Content, Design, Mode},
+    fields::{PRODUCER_FIELDS, Scenario, setting_name},
+};
 use crate::settings::setting;
 
 /// The values of `linger.ms` from which those are chosen that fit a latency limit.
@@ -112,15 +114,6 @@ impl Scenario {
         };
         self.vary[0] = format!("acks={acks}");
         Some(format!("only acks={acks} is explored, because {cause}"))
-    }
-
-    /// Whether any point has `enable.idempotence=true`. Varied values win over a property.
-    pub(super) fn asks_for_idempotence(&self) -> bool {
-        let settings = self.producer_property.iter().chain(&self.vary);
-        let last = settings
-            .filter_map(|it| split_setting(it))
-            .rfind(|it| it.0.trim_start_matches("producer:") == "enable.idempotence");
-        last.is_some_and(|it| it.1.split(',').any(|it| it.trim().eq_ignore_ascii_case("true")))
     }
 
     /// The load at these `settings` in place of its sweep.

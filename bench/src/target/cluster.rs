@@ -7,16 +7,10 @@ use std::{fs, io, path::Path, process::Command};
 use serde::{Deserialize, Serialize};
 
 use super::{BrokerLauncher, LOOPBACK, Settings, kafka, millrace};
-use crate::hosts::free_port;
-
-pub(super) const NODES: usize = 3;
-
-/// The product that a cluster runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Product {
-    Millrace,
-    Kafka,
-}
+use crate::{
+    hosts::free_port,
+    lineup::{NODES, Product},
+};
 
 /// Where a node listens.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -13,8 +13,7 @@ use std::{
 use millrace_engine::text::split_setting;
 use millrace_net::client::{allowed_cpus, keep_on};
 
-use super::product_of;
-use crate::{result::Lineup, secrets::target_parts};
+use crate::{lineup::product_of, result::Lineup, secrets::target_parts};
 
 /// The arguments of `nice` and `renice` for a tenth of the usual share of a CPU.
 const LOW_PRIORITY: [&str; 2] = ["-n", "10"];

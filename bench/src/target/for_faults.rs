@@ -2,8 +2,8 @@
 
 use millrace_net::client::error::{ClientError, Result};
 
-use super::{cluster::NODES, product_of};
 use crate::{
+    lineup::{NODES, product_of},
     result::{Activity, Lineup},
     scenario::{Action, NodeChoice, Scenario},
     secrets::{hidden, hidden_in_target},

@@ -20,23 +20,21 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cluster::{NODES, Product};
-pub(crate) use cpus::lower_priority;
 use millrace_net::client::{
     admin::Admin,
     config::ClientConfig,
     error::{ClientError, Result},
+    murmur2::murmur2,
     security::ClientSecurity,
 };
-pub(crate) use nodes::{LocalNodes, Nodes};
-pub(crate) use remote::{HostedNodes, NodeRequest};
-use remote::{NodePlaces, RemoteNodes};
 use serde::{Deserialize, Serialize};
 
+use self::remote::{NodePlaces, RemoteNodes};
 use crate::{
     accounting::{local_port, process_behind, prometheus::Endpoint},
     broker,
     hosts::{GoOn, Host, Hosts, free_port, interrupted},
+    lineup::{DEFAULT_SERVERS, Product, product_of, servers_of},
     payload::new_run,
     result::{FaultKind, Lineup},
     scenario::Scenario,
@@ -44,8 +42,9 @@ use crate::{
     settings::setting,
 };
 
-/// Whom a run measures that is told of nobody.
-const DEFAULT_SERVERS: &str = "localhost:9092";
+pub(crate) use cpus::lower_priority;
+pub(crate) use nodes::{LocalNodes, Nodes};
+pub(crate) use remote::{HostedNodes, NodeRequest};
 
 const LOOPBACK: &str = "127.0.0.1";
 
@@ -57,6 +56,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long a new JVM gets the points of a sweep in turn, before it is left to settle, in seconds.
 const JVM_PREHEAT_S: u64 = 60;
+
+/// A longer name of a point is cut and gets a checksum, because a file's name has 255 bytes.
+const NAME_BYTES_MAX: usize = 220;
 
 /// Names and values, as in `kafka+name=value`.
 type Settings<'s> = &'s [(&'s str, &'s str)];
@@ -128,42 +130,6 @@ impl<'s> Startup<'s> {
     }
 }
 
-/// The product and the number of nodes that a target of this kind starts; `None` for an address.
-fn product_of(kind: &str) -> Option<(Product, usize)> {
-    match kind {
-        "millrace" => Some((Product::Millrace, 1)),
-        "millrace-3" => Some((Product::Millrace, NODES)),
-        "kafka" => Some((Product::Kafka, 1)),
-        "kafka-3" => Some((Product::Kafka, NODES)),
-        _ => None,
-    }
-}
-
-impl Lineup {
-    /// The addresses of each target that is not started for the run.
-    pub(crate) fn addresses(&self) -> Vec<String> {
-        let named =
-            self.targets.iter().filter(|it| nodes_of(it).is_none()).map(|it| hidden_in_target(it));
-        let default = self.bootstrap_server.as_deref().unwrap_or(DEFAULT_SERVERS);
-        named
-            .chain(self.targets.is_empty().then(|| default.to_owned()))
-            .map(|it| Target::at(&it).servers)
-            .collect()
-    }
-
-    /// The longest preheating of a target, in seconds.
-    pub(crate) fn longest_preheat_s(&self, limit_s: u64) -> u64 {
-        let has_jvm =
-            self.targets.iter().any(|it| nodes_of(it).is_some() && it.starts_with("kafka"));
-        self.preheat_s.unwrap_or(if has_jvm { limit_s } else { 0 })
-    }
-}
-
-/// How many nodes are started for a word of `--targets`; `None` for an address.
-pub(crate) fn nodes_of(word: &str) -> Option<usize> {
-    Some(product_of(target_parts(word).first()?)?.1)
-}
-
 /// The checked settings of a word of `--targets`.
 fn settings_of(
     word: &str,
@@ -199,9 +165,7 @@ impl Lineup {
 
 impl Target {
     fn at(servers: &str) -> Self {
-        // Kafka's clients ignore a listener name in front of an address.
-        let addresses = servers.split(',').map(|it| it.split_once("://").map_or(it, |it| it.1));
-        let name = addresses.collect::<Vec<_>>().join(",");
+        let name = servers_of(servers);
         let broker_pid = process_behind(&name);
         Self {
             servers: name.clone(),
@@ -379,7 +343,7 @@ impl Target {
     pub fn save_logs(&self, out: &Path) -> io::Result<()> {
         let Some(nodes) = &self.started_remotely else { return Ok(()) };
         self.hosts.iter().enumerate().try_for_each(|(index, host)| {
-            let name = crate::run::file_name(&format!("{}-{}", self.name, host.name()));
+            let name = file_name(&format!("{}-{}", self.name, host.name()));
             fs::write(out.join(name + ".log"), nodes.log(index))
         })
     }
@@ -508,4 +472,15 @@ fn wait_for(nodes: &dyn Nodes, index: usize, go_on: GoOn<'_>) -> io::Result<()> 
         thread::sleep(POLL_INTERVAL);
     }
     Ok(())
+}
+
+/// An address as part of a file's name.
+pub(crate) fn file_name(target: &str) -> String {
+    let plain = |letter: char| letter.is_ascii_alphanumeric() || letter == '.';
+    let name: String =
+        target.chars().map(|letter| if plain(letter) { letter } else { '-' }).collect();
+    if name.len() <= NAME_BYTES_MAX {
+        return name;
+    }
+    format!("{}-{:08x}", &name[..NAME_BYTES_MAX], murmur2(name.as_bytes()))
 }

@@ -6,32 +6,26 @@ use std::{
     sync::Arc,
 };
 
-use millrace_engine::text::split_setting;
-use millrace_net::client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::{
     Settings,
-    cluster::{self, Endpoint, Product},
+    cluster::{self, Endpoint},
     kafka,
     nodes::{LocalNodes, Nodes, knows_all},
-    product_of,
 };
 use crate::{
     cache,
     hosts::{GoOn, Host, Message, free_port},
     kafka::Installation,
+    lineup::Product,
     payload::new_run,
-    result::{FaultKind, Lineup},
-    secrets::target_parts,
+    result::FaultKind,
 };
 
 /// The name of the copy of `--broker-binary`.
 const OTHER_BUILD: &str = "millrace-broker";
-
-/// The settings that could make a broker write outside the worker's directory.
-const PATH_SETTINGS: [&str; 5] = ["config", "data-dir", "log.dir", "log.dirs", "metadata.log.dir"];
 
 /// What a worker does with nodes. A number identifies one of its nodes.
 #[derive(Serialize, Deserialize)]
@@ -213,48 +207,4 @@ fn start(
     }
     node.spawn(command, port, &[])?;
     Ok(node)
-}
-
-impl Lineup {
-    fn started(&self) -> impl Iterator<Item = (Product, usize)> {
-        self.targets.iter().filter_map(|word| product_of(word.split('+').next()?))
-    }
-
-    pub(crate) fn starts_brokers(&self) -> bool {
-        self.started().next().is_some()
-    }
-
-    /// How many of the targets start Kafka.
-    pub(crate) fn kafka_targets(&self) -> usize {
-        self.started().filter(|it| it.0 == Product::Kafka).count()
-    }
-
-    /// Checks that the targets can be started on `count` other hosts.
-    pub(crate) fn check_for_hosts(&self, count: usize) -> Result<()> {
-        if let Some(nodes) = self.started().map(|it| it.1).max().filter(|it| *it != count) {
-            return Err(ClientError::invalid(format!(
-                "--hosts names {count}, but the targets need {nodes}: `millrace` and `kafka` run \
-                 on one host, and `millrace-3` and `kafka-3` on three"
-            )));
-        }
-        let parts = |word: &String| {
-            // Kafka's file is read here, and its paths are left out.
-            let is_kafka = word.starts_with("kafka");
-            target_parts(word)
-                .into_iter()
-                .filter(move |it| !(is_kafka && it.starts_with("config=")))
-        };
-        for part in self.targets.iter().flat_map(parts) {
-            let Some((name, value)) = split_setting(&part) else { continue };
-            let inner = split_setting(value).filter(|_| matches!(name, "set" | "override"));
-            let name = inner.map_or(name, |it| it.0);
-            if PATH_SETTINGS.contains(&name) {
-                return Err(ClientError::invalid(format!(
-                    "--targets: {name} cannot be set with --hosts, because the benchmark uses only \
-                     directories that it made; choose the disk with --host-dir"
-                )));
-            }
-        }
-        Ok(())
-    }
 }

@@ -1,11 +1,11 @@
 //! The key or the value of templated records: a template, a schema, or both.
 
 use super::{
-    Encoder, Path,
+    Encoder,
     placeholder::{Draw, Placeholder},
     template::Template,
 };
-use crate::quantity::Parsed;
+use crate::{quantity::Parsed, scenario::Path};
 
 #[derive(Debug)]
 pub enum Field {

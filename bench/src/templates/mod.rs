@@ -5,7 +5,6 @@
 
 mod field;
 mod identity;
-mod place;
 mod placeholder;
 mod schemas;
 mod sources;
@@ -14,11 +13,8 @@ mod template;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub(crate) use identity::Identity;
 use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
-pub(crate) use place::{Path, Place};
-pub use schemas::{Encoder, Schemas};
 
 use self::{
     field::{Field, Made},
@@ -27,7 +23,13 @@ use self::{
     table::Table,
     template::Template,
 };
-use crate::{random::Random, scenario::Scenario};
+use crate::{
+    random::Random,
+    scenario::{Path, Place, Scenario},
+};
+
+pub(crate) use identity::Identity;
+pub use schemas::{Encoder, Schemas};
 
 /// The least number of records that are made for a check.
 const CHECKED: usize = 100;

@@ -5,8 +5,12 @@ use std::path::Path;
 use millrace_engine::text::{self, FileKind, escape_controls};
 use millrace_net::client::error::{ClientError, Result};
 
-use super::{Place, table::Table, template::columns};
-use crate::{csv_rows::Separator, scenario::Scenario, settings::setting};
+use super::{table::Table, template::columns};
+use crate::{
+    csv_rows::Separator,
+    scenario::{Place, Scenario},
+    settings::setting,
+};
 
 /// The template of a key or a header that only carries the unique value.
 const UNIQUE: &str = "{{uuid}}";

@@ -33,5 +33,5 @@ const PARTS: [&str; 25] = [
 
 /// A part of the group coordinator imports only from itself and from the parts before it.
 pub(super) fn imports(source: &Source, findings: &mut Vec<Finding>) {
-    check_order("group", &PARTS, "group-import", source, findings);
+    check_order("engine/src/group/", &PARTS, "group-import", source, findings);
 }

@@ -168,7 +168,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "tools/src/profiles/file.rs",
             "bench/src/target/nodes.rs",
             "bench/src/hosts/tool.rs",
-            "bench/src/preflight/space.rs",
+            "bench/src/space.rs",
         ],
     ),
     ("toml", &["bench/src/scenario/", "tools/src/profiles/contents.rs"]),

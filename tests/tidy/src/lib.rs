@@ -5,6 +5,7 @@
 //! that no rule is set off by the text of another. A file that cannot be split into code and
 //! comments (an unclosed string) is still checked up to that point.
 
+mod bench_parts;
 mod group_parts;
 mod homes;
 mod imports;
@@ -52,7 +53,7 @@ impl fmt::Display for Finding {
 type Rule = fn(&Source, &mut Vec<Finding>);
 
 /// Every rule over a Rust file, with its short name.
-pub const RULES: [(&str, Rule); 15] = [
+pub const RULES: [(&str, Rule); 16] = [
     ("file-size", sizes::file),
     ("function-size", sizes::function),
     ("line-width", sizes::line),
@@ -66,6 +67,7 @@ pub const RULES: [(&str, Rule); 15] = [
     ("log-fields", log_parts::fields),
     ("meta-import", meta_parts::imports),
     ("group-import", group_parts::imports),
+    ("bench-import", bench_parts::imports),
     ("package", homes::packages),
     ("error-code", homes::error_codes),
 ];

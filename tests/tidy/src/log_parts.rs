@@ -36,20 +36,23 @@ const IMMUTABLE: [(&str, &str); 1] = [("engine/src/log/settings.rs", "Settings")
 
 /// A part of the log imports only from itself and from the parts before it.
 pub(super) fn imports(source: &Source, findings: &mut Vec<Finding>) {
-    check_order("log", &PARTS, "log-import", source, findings);
+    check_order(LOG, &PARTS, "log-import", source, findings);
 }
 
-/// Reports under `rule` each import by a part of `engine/src/{top}` from a later one of `parts`.
+/// Reports under `rule` each import by a part of `folder` from a later one of `parts`. The folder
+/// is a crate's `src/`, or a module directly in it.
 pub(super) fn check_order(
-    top: &str,
+    folder: &str,
     parts: &[&str],
     rule: &'static str,
     source: &Source,
     findings: &mut Vec<Finding>,
 ) {
-    let Some(inside) = source.path.strip_prefix(&format!("engine/src/{top}/")) else { return };
+    let Some(inside) = source.path.strip_prefix(folder) else { return };
+    let top = folder.split('/').nth(2).filter(|it| !it.is_empty()).unwrap_or("crate");
+    let is_root = |name: &&str| ["mod", "lib"].contains(name);
     let module: Vec<&str> =
-        inside.trim_end_matches(".rs").split('/').filter(|name| *name != "mod").collect();
+        inside.trim_end_matches(".rs").split('/').filter(|name| !is_root(name)).collect();
     let Some(part) = module.first().filter(|_| source.production_lines() > 0) else { return };
     let mut push = |line, text| {
         findings.push(Finding { path: source.path.clone(), line, rule, text });
@@ -76,7 +79,7 @@ pub(super) fn absolute<'a>(top: &'a str, module: &[&'a str], path: &[&'a str]) -
     let mut absolute = [&[top], module].concat();
     for name in path {
         match *name {
-            "crate" => absolute.clear(),
+            "crate" => absolute.truncate(usize::from(top == "crate")),
             "super" => drop(absolute.pop()),
             "self" => {}
             name => absolute.push(name),

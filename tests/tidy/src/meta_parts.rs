@@ -8,5 +8,5 @@ const PARTS: [&str; 8] =
 
 /// A part of the metadata imports only from itself and from the parts before it.
 pub(super) fn imports(source: &Source, findings: &mut Vec<Finding>) {
-    check_order("meta", &PARTS, "meta-import", source, findings);
+    check_order("engine/src/meta/", &PARTS, "meta-import", source, findings);
 }

@@ -291,6 +291,21 @@ fn an_import_against_the_order_of_the_group_coordinators_parts_is_reported() {
 }
 
 #[test]
+fn an_import_against_the_order_of_the_benchmarks_parts_is_reported() {
+    for (file, text, rules) in [
+        ("payload.rs", "use crate::records::Records;\n", &["bench-import"][..]),
+        ("target/mod.rs", "use super::run::Runner;\n", &["bench-import"]),
+        ("scenario/fields.rs", "use super::sweep::Factor;\n", &["bench-import"]),
+        ("scenario/check.rs", "use super::Scenario;\n", &["bench-import"]),
+        ("run/job/mod.rs", "use crate::run::measurement::Measurement;\n", &["bench-import"]),
+        ("run/drawer.rs", "fn f() {}\n", &["bench-import"]),
+        ("run/job/groups.rs", "use super::Job;\nuse crate::{run::clock, topic};\n", &[]),
+    ] {
+        assert_eq!(broken(&format!("bench/src/{file}"), text), rules, "{file}: {text}");
+    }
+}
+
+#[test]
 fn the_parts_of_the_shard_depend_on_each_other_in_one_direction() {
     let findings = tidy::shard_cycles(&repository());
     let lines: Vec<String> = findings.iter().map(Finding::to_string).collect();

@@ -4,14 +4,15 @@ mod plot;
 
 use super::{
     chart::{self, figure, section},
+    key::legend,
     markup::{Element, element},
     target_view::{TINTS, TargetView},
     timeline::{self, Panel},
-    units::{self, count},
 };
 use crate::{
     result::{RateFigures, RunResult, TargetResult},
     scenario::Scenario,
+    units::{self, count},
 };
 
 /// The rates of one target. The points of a sweep that differ only in their rate are one series.
@@ -193,7 +194,7 @@ pub fn against_rate(views: &[TargetView<'_>]) -> Option<Element> {
         true => ("Reply latency against the rate", REPLY_NOTE),
         false => ("Lag against the rate", LAG_NOTE),
     };
-    let key = chart::legend(all.iter().map(|it| (it.tint, it.name.clone(), String::new())));
+    let key = legend(all.iter().map(|it| (it.tint, it.name.clone(), String::new())));
     let chart =
         figure((all.len() > 1 || all.iter().any(|it| !it.is_valid)).then_some(key), |size| {
             plot::draw(title, &all, has_replies, size)

@@ -4,11 +4,11 @@ use super::Series;
 use crate::{
     report::{
         axis::Axis,
-        chart::{Frame, Size, label, line, trace},
-        markup::{Element, element},
-        units,
+        chart::{Frame, Size, line, trace},
+        markup::{Element, element, label},
     },
     result::RateFigures,
+    units,
 };
 
 /// Half the width of a mark.

@@ -11,7 +11,7 @@ use super::{
     chart::figure,
     markup::{Element, element},
     target_view::TargetView,
-    timeline,
+    time_axis::start_of,
 };
 use crate::result::{EventFigures, TargetResult};
 
@@ -62,7 +62,7 @@ struct Placed<'p> {
 /// The events that began.
 fn placed(target: &TargetResult) -> impl Iterator<Item = Placed<'_>> {
     numbered(target).filter_map(|(number, event)| {
-        let from_s = timeline::start_of(target, event.repetition)? + event.at_s?;
+        let from_s = start_of(target, event.repetition)? + event.at_s?;
         Some(Placed { number, event, from_s, to_s: from_s + event.duration_s? })
     })
 }

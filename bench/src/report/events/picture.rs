@@ -4,13 +4,13 @@ use super::{length_s, placed};
 use crate::{
     report::{
         axis::Axis,
-        chart::{Frame, LINE_PX, Size, bar, label, line, trace},
-        heat::warm_up,
-        markup::{Element, element},
+        chart::{Frame, Size, bar, line, trace},
+        markup::{Element, LINE_PX, element, label},
         target_view::TargetView,
-        units,
+        time_axis::warm_up,
     },
     result::Second,
+    units,
 };
 
 const PLOT_PX: f64 = 150.0;

@@ -2,8 +2,9 @@
 
 use super::{length_s, placed};
 use crate::{
-    report::{axis::Axis, target_view::TargetView, units},
+    report::{axis::Axis, target_view::TargetView},
     result::Second,
+    units,
 };
 
 const COLUMNS: usize = 96;

@@ -5,9 +5,9 @@ use crate::{
     report::{
         markup::{Element, element},
         target_view::TargetView,
-        units,
     },
     result::{EventFigures, EventStatus},
+    units,
 };
 
 const COLUMNS: usize = 10;

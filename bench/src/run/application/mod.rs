@@ -3,8 +3,6 @@
 //! Producers note each record here before they send it. Readers of the reply topics and a watcher
 //! of the group run on the load's clock. A thread that fails makes the load invalid.
 
-mod figures;
-mod findings;
 mod lag;
 mod pending;
 mod replies;
@@ -19,14 +17,10 @@ use std::{
     time::Duration,
 };
 
-pub(super) use figures::{add_figures, falls_behind, judged_reply_latency, reply_latency};
-pub(super) use findings::{invalid, is_on_time_enough, notices, overloaded};
-pub(super) use lag::Lag;
 use millrace_net::client::{
     error::{ClientError, Result},
     security::ClientSecurity,
 };
-pub(super) use pending::Replies;
 use serde::{Deserialize, Serialize};
 
 use self::{
@@ -34,10 +28,7 @@ use self::{
     pending::Pending,
     replies::{Matcher, Reader},
 };
-use super::{
-    job::{Clock, Job},
-    watch::POLL_INTERVAL,
-};
+use super::clock::Clock;
 use crate::{
     payload::Stamp,
     scenario::Scenario,
@@ -46,10 +37,16 @@ use crate::{
     topic,
 };
 
+pub(super) use lag::Lag;
+pub(super) use pending::{Replies, SecondOfReplies};
+
 /// How long no reply must come before the application counts as finished, so that repeats are seen.
 const QUIET: Duration = SECOND;
 
 const SECOND: Duration = Duration::from_secs(1);
+
+/// How often the end of the replies is looked for.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A reader that works for this share of a second may have delayed the replies.
 const SATURATED_SHARE: f64 = 0.8;
@@ -159,12 +156,11 @@ impl Application {
     }
 
     /// Connects the readers of the replies and the watcher of the group.
-    pub fn watch(self: &Arc<Self>, job: &Job) -> Result<Watch> {
+    pub fn watch(self: &Arc<Self>, load: &Scenario, servers: &str) -> Result<Watch> {
         let watch = Watch(self.clone());
-        let load = &job.scenario;
         if let Some((_, place)) = load.match_places()? {
-            let mut admin = security::admin(&job.servers, &load.consumer_security().build()?)?;
-            let starts = replies::starts(&mut admin, job)?;
+            let mut admin = security::admin(servers, &load.consumer_security().build()?)?;
+            let starts = replies::starts(&mut admin, load)?;
             let matcher = Matcher {
                 identity: self.identity,
                 place,
@@ -172,13 +168,15 @@ impl Application {
                 has_numbers: self.templates.have_id(),
             };
             for own in starts.chunks(starts.len().div_ceil(load.consumers.max(1) as usize).max(1)) {
-                let own = (job.clone(), own.to_vec(), matcher.clone());
-                self.spawn(move || Reader::connect(&own.0, &own.1, own.2), Self::read_replies)?;
+                let (load, servers) = (load.clone(), servers.to_owned());
+                let (own, matcher) = (own.to_vec(), matcher.clone());
+                let connect = move || Reader::connect(&load, &servers, &own, matcher);
+                self.spawn(connect, Self::read_replies)?;
             }
         }
         if !load.watch_group.is_empty() {
-            let job = job.clone();
-            self.spawn(move || Watcher::connect(&job.scenario, &job.servers), Self::sample_lag)?;
+            let (load, servers) = (load.clone(), servers.to_owned());
+            self.spawn(move || Watcher::connect(&load, &servers), Self::sample_lag)?;
         }
         Ok(watch)
     }

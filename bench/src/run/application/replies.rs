@@ -13,8 +13,8 @@ use millrace_net::client::{
 };
 
 use crate::{
-    run::job::Job,
-    templates::{Identity, Place, Schemas},
+    scenario::{Place, Scenario},
+    templates::{Identity, Schemas},
     topic,
 };
 
@@ -28,9 +28,9 @@ pub type Found = std::result::Result<Option<u64>, String>;
 /// A partition of a reply topic, and where it ended before the load.
 pub type Start = (String, i32, i64);
 
-pub fn starts(admin: &mut Admin, job: &Job) -> Result<Vec<Start>> {
+pub fn starts(admin: &mut Admin, load: &Scenario) -> Result<Vec<Start>> {
     let mut starts = Vec::new();
-    for name in job.scenario.reply_topics() {
+    for name in load.reply_topics() {
         let partitions = topic::existing_partitions(admin, "--reply-topic", name)?;
         let ends = topic::offsets(admin, name, &partitions, OffsetSpec::Latest)?;
         starts.extend(ends.into_iter().map(|(partition, end)| (name.to_owned(), partition, end)));
@@ -95,11 +95,15 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub fn connect(job: &Job, starts: &[Start], matcher: Matcher) -> Result<Self> {
-        let mut config = job.scenario.consumer(&job.servers)?;
+    pub fn connect(
+        load: &Scenario,
+        servers: &str,
+        starts: &[Start],
+        matcher: Matcher,
+    ) -> Result<Self> {
+        let mut config = load.consumer(servers)?;
         config.allow_auto_create_topics = false;
-        let mut consumer =
-            Consumer::connect_secured(config, &job.scenario.consumer_security().build()?)?;
+        let mut consumer = Consumer::connect_secured(config, &load.consumer_security().build()?)?;
         consumer.assign(&Vec::from_iter(starts.iter().map(|it| (it.0.as_str(), it.1))));
         for (topic, partition, offset) in starts {
             consumer.seek(topic, *partition, *offset)?;

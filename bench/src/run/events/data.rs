@@ -11,7 +11,7 @@ use super::{
     Step, Stop,
     task::{self, Task, in_parallel},
 };
-use crate::{random::Random, report::units, result::Activity, topic::Topic};
+use crate::{random::Random, result::Activity, topic::Topic, units};
 
 pub(super) const VALUE_BYTES: u64 = 1_024;
 

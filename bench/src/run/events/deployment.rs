@@ -7,9 +7,8 @@ use millrace_net::client::admin::Admin;
 
 use super::{Step, Work, task::Task};
 use crate::run::{
-    client_set::{ClientSet, Replacement},
-    groups,
-    job::{Job, SetPosition},
+    clients::client_set::{ClientSet, Replacement},
+    job::{Job, SetPosition, groups},
 };
 
 /// What a deployment asks of the client sets, which belong to the thread that watches the load.

@@ -13,8 +13,8 @@ use super::{
     task::{self, Task},
 };
 use crate::{
-    report::units,
     topic::{self, Topic},
+    units,
 };
 
 fn done(verb: &str, stored: &[Stored]) -> Work {

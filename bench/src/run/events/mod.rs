@@ -1,4 +1,4 @@
-//! The events of a load: carrying them out on schedule, and measuring their effect.
+//! The events of a load, and carrying them out on schedule.
 //!
 //! An event is a fault of a node, or an activity that needs only Kafka's protocol. Invariant: an
 //! activity changes only the load's temporary topics and those of [`topics`], so deleting these
@@ -7,7 +7,6 @@
 
 mod data;
 mod deployment;
-mod effect;
 mod maintenance;
 mod roll;
 mod schedule;
@@ -18,7 +17,6 @@ mod traffic;
 
 use std::{ops::Range, time::Duration};
 
-pub use effect::{failure, results, spans};
 use millrace_net::client::error::ClientError;
 pub use schedule::Schedule;
 use serde::{Deserialize, Serialize};
@@ -32,19 +30,19 @@ use crate::{
 /// What became of one entry of the schedule.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Occurrence {
-    entry: Fault,
+    pub entry: Fault,
     /// Since the start of the load; `None` if it did not begin.
-    span: Option<Range<Duration>>,
-    outcome: Step<Work>,
+    pub span: Option<Range<Duration>>,
+    pub outcome: Step<Work>,
 }
 
 /// What an event has done.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Work {
+pub struct Work {
     /// In the unit of the event.
-    amount: u64,
-    rate_per_s: Option<f64>,
-    text: String,
+    pub amount: u64,
+    pub rate_per_s: Option<f64>,
+    pub text: String,
 }
 
 impl Work {
@@ -55,13 +53,13 @@ impl Work {
 
 /// Why an event was not done.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-enum Stop {
+pub enum Stop {
     Skipped(String),
     Failed(String),
     Interrupted,
 }
 
-type Step<T = ()> = Result<T, Stop>;
+pub type Step<T = ()> = Result<T, Stop>;
 
 impl From<String> for Stop {
     fn from(cause: String) -> Self {

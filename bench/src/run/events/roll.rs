@@ -22,7 +22,7 @@ use super::{
     Step, Work,
     task::{self, Task},
 };
-use crate::{report::units, result::Activity, scenario::Fault, topic};
+use crate::{result::Activity, scenario::Fault, topic, units};
 
 const SETTING: &str = "segment.ms";
 

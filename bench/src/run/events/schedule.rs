@@ -24,10 +24,10 @@ use crate::{
     hosts::interrupted,
     result::{Activity, FaultKind},
     run::{
-        client_set::ClientSet,
+        clients::client_set::ClientSet,
+        clock::{Clock, timer::Timer},
         faults::{FaultLog, Injector},
-        job::{Clock, Job},
-        timer::Timer,
+        job::Job,
     },
     scenario::{Action, Fault, NodeChoice},
     target::{Target, lower_priority},

@@ -12,7 +12,7 @@ use millrace_net::client::{
 use super::{Step, Stop};
 use crate::{
     result::Activity,
-    run::{job::Job, timer::Timer},
+    run::{clock::timer::Timer, job::Job},
     target::Target,
 };
 

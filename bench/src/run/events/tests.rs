@@ -5,7 +5,7 @@ use crate::{
     recording::Way,
     report,
     result::RunResult,
-    run::{measurement::Measurement, summary},
+    run::{figures::summary, measurement::Measurement},
 };
 
 const MS: Duration = Duration::from_millis(1);

@@ -19,7 +19,7 @@ use super::{
     data::{self, BULK_RECORDS, Stored, VALUE_BYTES},
     task::{self, Task, in_parallel},
 };
-use crate::{report::units, topic};
+use crate::{topic, units};
 
 /// Kafka's default `max.partition.fetch.bytes`, and room for the headers of four batches.
 const FETCH_BYTES: i32 = (1 << 20) + (20 << 10);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Event, SETTLE, health::Health};
 use crate::{
     result::FaultKind,
-    run::{job::Job, timer::Timer},
+    run::{clock::timer::Timer, job::Job},
     scenario::{Fault, NodeChoice},
     target::Nodes,
 };

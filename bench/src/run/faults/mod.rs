@@ -1,16 +1,14 @@
-//! Faults during a load: injecting them, and measuring their effect.
+//! Faults during a load, and injecting them.
 //!
 //! Faults run one at a time. Each starts on a healthy cluster, so a fault is delayed until the node
 //! of the previous one has recovered. Failure behaviour: if a fault cannot be injected or its node
 //! does not recover, the remaining faults are skipped and the load is invalid.
 
-mod effect;
 mod health;
 mod inject;
 
 use std::time::Duration;
 
-pub use effect::{excused, overran, results};
 pub use inject::Injector;
 
 use serde::{Deserialize, Serialize};
@@ -19,7 +17,7 @@ use crate::{result::FaultKind, scenario::Fault};
 
 /// The time after a node's recovery that still belongs to its fault, in which clients find the new
 /// leaders. The next fault waits for it.
-const SETTLE: Duration = Duration::from_millis(500);
+pub const SETTLE: Duration = Duration::from_millis(500);
 
 /// What was done during one load.
 #[derive(Debug, Default, Serialize, Deserialize)]

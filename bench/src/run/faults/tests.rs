@@ -4,7 +4,7 @@ use crate::{
     recording::Way,
     report,
     result::{FaultDelivery, RunResult, TargetResult},
-    run::{consumers::Read, measurement::Measurement, summary},
+    run::{clients::consumers::Read, figures::summary, measurement::Measurement},
     scenario::Scenario,
 };
 

@@ -16,23 +16,27 @@ use millrace_net::client::{
     murmur2::murmur2,
 };
 use serde::de::{DeserializeOwned, IgnoredAny};
-pub(super) use service::{LeadRequest, LeaderService};
-use service::{Order, Outcome, Step};
 
+use self::service::{Order, Outcome, Step};
 use super::{
-    client_set::Checkpoint,
-    measurement::{Measurement, Told, delete_topics, interrupted, with_leftover},
-    remote::{CHECKPOINT_INTERVAL, copy_driver},
-    request::{Request, without_credentials},
+    clients::client_set::Checkpoint,
+    measure::{delete_topics, watch::Told, with_leftover},
+    measurement::Measurement,
+    remote::{
+        CHECKPOINT_INTERVAL, copy_driver,
+        request::{Request, without_credentials},
+    },
 };
 use crate::{
     arrivals::Pattern,
     cleanup::new_prefix,
-    hosts::{Host, Hosts, Message},
+    hosts::{Host, Hosts, Message, interrupted},
     result::WorkerClock,
     scenario::Scenario,
     target::Target,
 };
+
+pub(super) use service::{LeadRequest, LeaderService};
 
 /// The worker that leads, as the runner sees it.
 pub(super) struct Leader {
@@ -73,7 +77,7 @@ impl Leader {
         self.workers[0].call(&Message::<(), (), _>::Lead(request), &|| true)
     }
 
-    /// As [`super::measurement::measure`]. If the leader is lost, the workers' last checkpoints
+    /// As [`super::measure::measure`]. If the leader is lost, the workers' last checkpoints
     /// stand in for the result.
     pub fn measure(
         &mut self,

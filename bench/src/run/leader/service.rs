@@ -21,11 +21,13 @@ use crate::{
     hosts::{Host, interrupted, link::Invitation},
     result::WorkerClock,
     run::{
-        client_set::ClientSet,
-        cluster::ClusterCheck,
-        measurement::{self, Measurement},
-        remote::Remote,
-        request::with_credentials,
+        clients::client_set::ClientSet,
+        measure::{
+            self,
+            cluster::{self, ClusterCheck},
+        },
+        measurement::Measurement,
+        remote::{Remote, request::with_credentials},
     },
     scenario::Scenario,
     target::{Target, TargetPlace},
@@ -44,7 +46,7 @@ pub(in crate::run) enum LeadRequest {
     Facts,
     /// The response is that of [`ClusterCheck::run`].
     Check(ClusterCheck),
-    /// The response is that of [`crate::run::cluster::accepts_replicas`].
+    /// The response is that of [`cluster::accepts_replicas`].
     AcceptsReplicas(Box<Scenario>, String, i16),
     Start(Box<Order>),
     /// Asks another worker to delete the topics of a lost leader, by the cluster and their prefix.
@@ -126,13 +128,13 @@ impl LeaderService {
             LeadRequest::Facts => json!(host::facts()),
             LeadRequest::Check(check) => json!(check.with_loads(secured)?.run()?),
             LeadRequest::AcceptsReplicas(load, servers, count) => {
-                json!(crate::run::cluster::accepts_replicas(&secured(&load)?, &servers, count)?)
+                json!(cluster::accepts_replicas(&secured(&load)?, &servers, count)?)
             }
             LeadRequest::Start(order) => {
                 json!(self.start(Order { scenario: secured(&order.scenario)?, ..*order })?)
             }
             LeadRequest::DeleteTopics(load, servers, prefix) => {
-                json!(measurement::delete_topics(&secured(&load)?, &servers, &prefix)?)
+                json!(measure::delete_topics(&secured(&load)?, &servers, &prefix)?)
             }
             LeadRequest::Poll { go_on } => json!(self.poll(go_on, POLL_WAIT)?),
         })
@@ -181,7 +183,7 @@ fn lead(
     let (brokers, workers) = hosts.split_at(hosts.len().saturating_sub(workers));
     let remote = |host: &Arc<Host>| Box::new(Remote::new(host.clone(), None)) as Box<dyn ClientSet>;
     let mut client_sets: Vec<_> = workers.iter().map(remote).collect();
-    let load = measurement::measure(
+    let load = measure::measure(
         (&scenario, &samples),
         (&Target::from_place(target, brokers), may_be_small),
         Default::default(),

@@ -1,0 +1,10 @@
+//! From measurements to the published figures, and whether they count. It does no I/O.
+
+pub(super) mod application;
+pub(super) mod capacity;
+mod events;
+mod faults;
+pub(super) mod findings;
+mod note;
+pub(super) mod summary;
+pub(super) mod verdict;

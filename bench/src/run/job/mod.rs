@@ -1,0 +1,165 @@
+//! What all threads of one load share, in whichever process: the scenario and the topics.
+
+pub(super) mod groups;
+pub(super) mod layout;
+
+use std::sync::Arc;
+
+use millrace_net::client::{
+    error::Result,
+    murmur2::{murmur2, to_positive},
+};
+use serde::{Deserialize, Serialize};
+
+use self::layout::TopicPart;
+use super::{application::Application, live::LiveFigures};
+use crate::{
+    payload::{Stamp, new_run},
+    recording::Partition,
+    records::Records,
+    scenario::{Driver, Scenario, Timetable},
+};
+
+/// One load on one target.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Job {
+    /// The load.
+    pub scenario: Scenario,
+    /// When its records are due.
+    pub arrivals: Timetable,
+    /// The values, if they come from a file or a topic.
+    pub samples: Vec<Vec<u8>>,
+    /// Addresses to ask first.
+    pub servers: String,
+    /// Where the records go.
+    pub topics: Vec<TopicPart>,
+    /// Number that its records bear.
+    pub run: u32,
+    /// Whether the consumers keep their latencies where a checkpoint finds them.
+    pub is_live: bool,
+    /// What no worker gets.
+    #[serde(skip)]
+    pub local: LocalParts,
+}
+
+/// The parts of a load that exist only in the process that leads it.
+#[derive(Clone, Debug, Default)]
+pub struct LocalParts {
+    pub application: Option<Arc<Application>>,
+    pub live: Option<Arc<LiveFigures>>,
+}
+
+/// The position of one client set among all. Producers, then consumers, are assigned round-robin.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct SetPosition {
+    /// From 0.
+    pub number: usize,
+    /// The number of client sets.
+    pub count: usize,
+}
+
+impl SetPosition {
+    fn has(self, client: usize) -> bool {
+        client.checked_rem(self.count) == Some(self.number)
+    }
+}
+
+impl Job {
+    /// With a number of its own; fails when the scenario's trace cannot be read.
+    pub fn new(scenario: &Scenario, servers: &str, topics: Vec<TopicPart>) -> Result<Self> {
+        Ok(Self {
+            scenario: scenario.clone(),
+            arrivals: scenario.timetable()?,
+            samples: Vec::new(),
+            servers: servers.to_owned(),
+            topics,
+            run: new_run(),
+            is_live: false,
+            local: LocalParts::default(),
+        })
+    }
+
+    /// The same for a load with one topic, which is read from `starts` on.
+    pub fn on_topic(
+        scenario: &Scenario,
+        servers: &str,
+        name: &str,
+        starts: Vec<(i32, i64)>,
+    ) -> Result<Self> {
+        Self::new(scenario, servers, vec![TopicPart { number: 0, name: name.to_owned(), starts }])
+    }
+
+    /// The number of partitions to read.
+    pub fn partitions(&self) -> usize {
+        self.topics.iter().map(|topic| topic.starts.len()).sum()
+    }
+
+    /// The partition of a record with a key, by the hash that all drivers use. `None` without a key
+    /// or for a null sink.
+    pub fn partition_of(&self, stamp: Stamp, records: &Records) -> Option<Partition> {
+        let topic = usize::try_from(layout::topic_of(stamp, &self.scenario)).ok()?;
+        let partitions = u32::try_from(self.topics.get(topic)?.starts.len()).ok()?;
+        let hash = to_positive(murmur2(&records.key(stamp)?.to_be_bytes()));
+        Some((topic, i32::try_from(hash.checked_rem(partitions)?).ok()?))
+    }
+
+    /// The names of the topics that producer `number` sends to in turn.
+    pub fn topics_of(&self, number: u32) -> Vec<&str> {
+        let own =
+            layout::topics_of(&self.topics, number as usize, self.scenario.producers as usize);
+        own.map(|topic| topic.name.as_str()).collect()
+    }
+
+    /// How often every record is read: once, afterwards, where nobody asked for consumers.
+    pub fn subscriptions(&self) -> usize {
+        match self.scenario.consumers {
+            _ if self.partitions() == 0 || self.scenario.has_own_records() => 0,
+            0 => usize::from(self.scenario.subscriptions > 0),
+            _ => self.scenario.subscriptions as usize,
+        }
+    }
+
+    /// The numbers of a client set's producers.
+    pub fn producers(&self, place: SetPosition) -> impl Iterator<Item = u32> {
+        (0..self.scenario.producers).filter(move |number| place.has(*number as usize))
+    }
+
+    /// Says how many of `count` workers get no client, if any.
+    pub fn idle_workers(&self, count: usize) -> Option<String> {
+        let places = (0..count).map(|number| SetPosition { number, count });
+        let idle =
+            places.filter(|it| self.producers(*it).count() + self.consumers(*it).count() == 0);
+        let idle = Some(idle.count()).filter(|it| *it > 0)?;
+        Some(format!(
+            "{idle} of the {count} workers had no producer and no consumer; raise --producers or \
+             --consumers, or use fewer workers"
+        ))
+    }
+
+    /// Whether the members of consumer groups get their partitions before the load starts.
+    pub fn joins_first(&self) -> bool {
+        self.scenario.joins_groups() && self.scenario.consumer_delay_s == 0
+    }
+
+    /// What consumer `number` of `count` reads. A member of a group may get any part of its topics.
+    fn parts_of(&self, number: usize, count: usize) -> Vec<TopicPart> {
+        if self.scenario.joins_groups() {
+            return layout::topics_of(&self.topics, number, count).cloned().collect();
+        }
+        layout::parts_of(&self.topics, number, count)
+    }
+
+    /// Subscription and partitions of each of a client set's consumers; there is none without a
+    /// partition, unless a share group assigns them.
+    pub fn consumers(&self, place: SetPosition) -> impl Iterator<Item = (usize, Vec<TopicPart>)> {
+        // A consumer of another client library reads only one topic.
+        let least = if self.scenario.driver == Driver::Native { 1 } else { self.topics.len() };
+        let is_queue = self.scenario.is_queue();
+        let most = if is_queue { usize::MAX } else { self.partitions() };
+        let each = (self.scenario.consumers as usize).max(least).min(most);
+        (0..self.subscriptions() * each)
+            .filter(move |number| place.has(self.scenario.producers as usize + number))
+            .map(move |number| (number / each, self.parts_of(number % each, each)))
+            .filter(move |(_, parts)| is_queue || !parts.is_empty())
+    }
+}

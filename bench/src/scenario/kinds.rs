@@ -1,0 +1,110 @@
+//! What kind of load a scenario is: the questions that its fields alone answer.
+
+use std::time::Duration;
+
+use super::{
+    choices::{Assignment, BatchAs, Driver},
+    delay::END_S,
+    fields::Scenario,
+};
+use crate::{queue, result::Activity};
+
+impl Scenario {
+    /// When the load ends, since its start.
+    #[must_use]
+    pub fn end(&self) -> Duration {
+        self.warmup().saturating_add(Duration::from_secs(self.duration_s))
+    }
+
+    /// When the measurement begins, since the start of the load.
+    #[must_use]
+    pub fn warmup(&self) -> Duration {
+        Duration::from_secs(self.warmup_s)
+    }
+
+    /// Whether the values come from a file, a topic, a template or a schema.
+    pub(crate) fn has_samples(&self) -> bool {
+        !self.payload_file.is_empty() || !self.payload_topic.is_empty() || self.has_own_values()
+    }
+
+    /// Whether each subscription is a consumer group.
+    pub(crate) fn joins_groups(&self) -> bool {
+        self.assignment == Assignment::Group && self.consumers > 0 && !self.is_queue()
+    }
+
+    /// Whether each subscription is a share group.
+    pub(crate) fn is_queue(&self) -> bool {
+        queue::is_wanted(&self.consumer_property)
+    }
+
+    /// Whether the consumers start after the producers have finished.
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.consumer_delay_s == END_S
+    }
+
+    /// Whether the clients send copies of one batch, with many connections on each thread.
+    pub(crate) fn is_shaped(&self) -> bool {
+        self.batch_records > 0
+    }
+
+    /// Whether the producers send in transactions.
+    pub(crate) fn has_transactions(&self) -> bool {
+        self.transaction_records > 0 || self.transaction_duration_ms > 0
+    }
+
+    /// The scheduled events that are not faults of nodes.
+    pub(crate) fn activities(&self) -> impl Iterator<Item = Activity> {
+        self.faults.iter().filter_map(|it| Some(it.activity()?.0))
+    }
+
+    /// Whether there is such an event. The scenario then runs on any target, and skips what that
+    /// target cannot do.
+    pub(crate) fn has_activities(&self) -> bool {
+        self.activities().next().is_some()
+    }
+
+    /// The client that runs the load, or that the native driver imitates.
+    #[must_use]
+    pub fn client(&self) -> BatchAs {
+        match self.driver {
+            Driver::Native => self.batch_as,
+            Driver::Java => BatchAs::Java,
+            Driver::Librdkafka => BatchAs::Librdkafka,
+        }
+    }
+
+    /// Whether the load measures an application, by its replies or by its group.
+    #[must_use]
+    pub fn has_application(&self) -> bool {
+        !self.reply_topic.is_empty() || !self.watch_group.is_empty()
+    }
+
+    /// Whether the records hold only what the user has asked for, so that they have no stamp.
+    #[must_use]
+    pub fn has_own_records(&self) -> bool {
+        self.has_application()
+            || self.has_own_values()
+            || [&self.key_template, &self.key_schema, &self.csv_file]
+                .iter()
+                .any(|it| !it.is_empty())
+    }
+
+    /// Whether the values come from a template or a schema.
+    pub(crate) fn has_own_values(&self) -> bool {
+        !self.value_template.is_empty() || !self.schema.is_empty()
+    }
+
+    /// Whether the topics must exist, because an application reads and writes them. Replies from
+    /// the load's own topic need no application.
+    pub(crate) fn needs_existing_topics(&self) -> bool {
+        !self.watch_group.is_empty() || self.reply_topics().any(|it| it != self.topic)
+    }
+
+    pub(crate) fn reply_topics(&self) -> impl Iterator<Item = &str> {
+        self.reply_topic.split(',').map(str::trim).filter(|it| !it.is_empty())
+    }
+
+    pub(crate) fn reply_timeout(&self) -> Duration {
+        Duration::from_secs(self.reply_timeout_s)
+    }
+}

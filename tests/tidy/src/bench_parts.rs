@@ -1,0 +1,121 @@
+//! The structure of `bench/src`: imports between its modules go one way, and so do those between
+//! the parts of `scenario` and of `run`. Each may import only from those before it in its table.
+
+use super::{Finding, Source, log_parts::check_order};
+
+/// Values and results, then the scenario, then what it is put on, the reports and the commands.
+const MODULES: [&str; 44] = [
+    "allocator",
+    "cache",
+    "compression",
+    "quantity",
+    "csv_rows",
+    "random",
+    "secrets",
+    "security",
+    "settings",
+    "spread",
+    "tally",
+    "topic",
+    "queue",
+    "arrivals",
+    "payload",
+    "payload_file",
+    "result",
+    "units",
+    "bootstrap",
+    "latency",
+    "delivery",
+    "transactions",
+    "recording",
+    "accounting",
+    "product",
+    "broker",
+    "kafka",
+    "scenario",
+    "redaction",
+    "templates",
+    "lineup",
+    "records",
+    "volume",
+    "space",
+    "preflight",
+    "hosts",
+    "target",
+    "cleanup",
+    "advice",
+    "report",
+    "compare",
+    "load",
+    "round_trip",
+    "run",
+];
+
+/// `bench/src/scenario/mod.rs` describes the layers.
+const SCENARIO: [&str; 33] = [
+    "choices",
+    "activity",
+    "fault",
+    "delay",
+    "place",
+    "fields",
+    "kinds",
+    "sizes",
+    "rate_steps",
+    "settle",
+    "file",
+    "imitation",
+    "clients",
+    "application",
+    "events",
+    "records",
+    "shaped",
+    "transactions",
+    "limit",
+    "check",
+    "named_loads",
+    "sweep",
+    "backlog",
+    "present",
+    "tuning",
+    "describe",
+    "conflicts",
+    "overrides",
+    "yaml",
+    "driver_file",
+    "openmessaging",
+    "library",
+    "inputs",
+];
+
+/// `bench/src/run/mod.rs` describes each part.
+const RUN: [&str; 21] = [
+    "clock",
+    "application",
+    "live",
+    "job",
+    "clients",
+    "faults",
+    "events",
+    "observe",
+    "remote",
+    "host_watch",
+    "measurement",
+    "measure",
+    "leader",
+    "worker",
+    "figures",
+    "floor",
+    "campaign",
+    "files",
+    "runner",
+    "preflight",
+    "self_test",
+];
+
+/// A module or a part of the benchmark imports only from itself and from those before it.
+pub(super) fn imports(source: &Source, findings: &mut Vec<Finding>) {
+    check_order("bench/src/", &MODULES, "bench-import", source, findings);
+    check_order("bench/src/scenario/", &SCENARIO, "bench-import", source, findings);
+    check_order("bench/src/run/", &RUN, "bench-import", source, findings);
+}
