@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 use crate::random::Random;
 
 /// A record handed over later than this after it was due is late.
-pub const LATE_AFTER: Duration = Duration::from_millis(10);
+pub(crate) const LATE_AFTER: Duration = Duration::from_millis(10);
 
 /// Share of late records beyond which a schedule counts as not held.
-pub const LATE_SHARE_MAX: f64 = 0.01;
+pub(crate) const LATE_SHARE_MAX: f64 = 0.01;
 
 /// How records are spread over time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
@@ -38,7 +38,7 @@ pub enum Pattern {
 
 /// A schedule.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Arrivals {
+pub(crate) struct Arrivals {
     /// Nothing is due from here on.
     pub end: Duration,
     /// Producers that share it.
@@ -50,7 +50,7 @@ pub struct Arrivals {
 /// How records are spread over time, with all that belongs to it; rates are records/s of all
 /// producers together.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Shape {
+pub(crate) enum Shape {
     /// At even distances.
     Constant {
         /// Rate.

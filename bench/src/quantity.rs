@@ -7,13 +7,12 @@ use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use millrace_engine::text::{parse_bytes, parse_count, parse_time};
-use serde::{Deserialize, Deserializer, de::Error};
 
 /// The value, or what was expected in its place.
 pub type Parsed<T> = Result<T, String>;
 
 /// A time in whole seconds.
-pub fn seconds(text: &str) -> Parsed<u64> {
+pub(crate) fn seconds(text: &str) -> Parsed<u64> {
     parse_time(text, Duration::from_secs(1))
         .ok_or_else(|| "expected whole seconds, such as 30, 30s, 5m or 1h".to_owned())
 }
@@ -42,7 +41,7 @@ pub fn count(text: &str) -> Parsed<u64> {
 }
 
 /// Records per second.
-pub fn rate(text: &str) -> Parsed<f64> {
+pub(crate) fn rate(text: &str) -> Parsed<f64> {
     let text = text.trim().trim_end_matches("/s");
     let rate = text.parse().ok().or_else(|| Some(parse_count(text)? as f64));
     rate.ok_or_else(|| "expected records per second, such as 500, 0.5 or 20k".to_owned())
@@ -139,14 +138,16 @@ impl<T: FromArgMatches> FromArgMatches for WithByteRate<T> {
 }
 
 /// Kafka's `acks` in one spelling, so that results can be compared. The client checks the value.
-pub fn acks(text: &str) -> Parsed<String> {
+pub(crate) fn acks(text: &str) -> Parsed<String> {
     let text = text.trim().to_ascii_lowercase();
     Ok(if text == "-1" { "all".to_owned() } else { text })
 }
 
 /// The same parsers for `#[serde(deserialize_with)]`, which take a number or a string.
-pub mod field {
-    use super::{Deserialize, Deserializer, Error, Parsed};
+pub(crate) mod field {
+    use serde::{Deserialize, Deserializer, de::Error};
+
+    use crate::quantity::{self, Parsed};
 
     #[derive(Deserialize)]
     #[serde(untagged, expecting = "expected a number or a string")]
@@ -172,42 +173,42 @@ pub mod field {
         parse(&text).map_err(|expected| D::Error::custom(format!("{text:?}: {expected}")))
     }
 
-    /// See [`super::seconds`].
+    /// See [`quantity::seconds`].
     pub fn seconds<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
-        read(from, super::seconds)
+        read(from, quantity::seconds)
     }
 
-    /// See [`super::milliseconds`].
+    /// See [`quantity::milliseconds`].
     pub fn milliseconds<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
-        read(from, super::milliseconds)
+        read(from, quantity::milliseconds)
     }
 
     pub(crate) fn microseconds<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
-        read(from, super::microseconds)
+        read(from, quantity::microseconds)
     }
 
-    /// See [`super::bytes`].
+    /// See [`quantity::bytes`].
     pub fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<usize, D::Error> {
-        read(from, super::bytes)
+        read(from, quantity::bytes)
     }
 
-    /// See [`super::count`].
+    /// See [`quantity::count`].
     pub fn count<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
-        read(from, super::count)
+        read(from, quantity::count)
     }
 
-    /// See [`super::rate`].
+    /// See [`quantity::rate`].
     pub fn rate<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
-        read(from, super::rate)
+        read(from, quantity::rate)
     }
 
     pub(crate) fn any_rate<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
-        read(from, super::Rate::provisional)
+        read(from, quantity::Rate::provisional)
     }
 
-    /// See [`super::acks`].
+    /// See [`quantity::acks`].
     pub fn acks<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-        read(from, super::acks)
+        read(from, quantity::acks)
     }
 }
 

@@ -3,26 +3,24 @@
 //! Owns the samples, one at each full second and one at the end. Knows a broker by its process id
 //! only, and no record. A figure that this host does not give is left out, never 0.
 
-pub mod host;
+pub(crate) mod host;
 mod listener;
 mod log_disks;
 mod machine;
 pub mod process;
-pub mod prometheus;
+pub(crate) mod prometheus;
 
 use std::{ops::Add, time::Duration};
 
-pub(crate) use listener::local_port;
-pub use listener::process_behind;
+pub(crate) use listener::{local_port, process_behind};
 pub(crate) use log_disks::{DiskSample, DiskSpent, LogDisks};
-pub use machine::Machine;
-pub(crate) use machine::{DiskActivity, disk_read_bytes};
+pub(crate) use machine::{DiskActivity, Machine, disk_read_bytes};
 use process::Usage;
 use serde::{Deserialize, Serialize};
 
 /// Counters at one moment.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Sample {
+pub(crate) struct Sample {
     /// Since the start of the load.
     pub at: Duration,
     /// The broker's processes.
@@ -37,7 +35,7 @@ pub struct Sample {
 
 /// What was used between two samples.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Spent {
+pub(crate) struct Spent {
     /// How far apart they are.
     pub time: Duration,
     /// CPU time of the broker.

@@ -34,7 +34,7 @@ impl Usage {
     }
 
     /// Of this process.
-    pub fn own() -> Option<Self> {
+    pub(crate) fn own() -> Option<Self> {
         Self::read("self", Pid::this())
     }
 

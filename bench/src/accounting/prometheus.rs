@@ -34,7 +34,7 @@ pub struct Endpoint {
 
 /// A thread of its own, so that a slow page delays no other sample; it ends with this value.
 #[derive(Debug)]
-pub struct Scraper {
+pub(crate) struct Scraper {
     stop: mpsc::SyncSender<()>,
     thread: JoinHandle<Vec<Metrics>>,
 }
@@ -65,7 +65,7 @@ impl Endpoint {
 
     /// Scrapes at the end of each second from `start` on.
     #[must_use]
-    pub fn watch(self, start: Instant) -> Scraper {
+    pub(crate) fn watch(self, start: Instant) -> Scraper {
         let (stop, stopped) = mpsc::sync_channel(0);
         let thread = thread::spawn(move || {
             let second = |number| {

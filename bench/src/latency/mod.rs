@@ -9,7 +9,7 @@ mod log;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-pub use log::{Interval, write_log};
+pub(crate) use log::{Interval, write_log};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::result::{CurvePoint, Latency};
@@ -59,7 +59,7 @@ impl Distribution {
 
     /// None yet; two significant digits in a tenth of the memory, where there are many of them.
     #[must_use]
-    pub fn coarse() -> Self {
+    pub(crate) fn coarse() -> Self {
         Self::with_digits(2)
     }
 
@@ -113,20 +113,20 @@ impl Distribution {
 
     /// The percentile beyond which lies one record in `one_in`, in microseconds, if enough do.
     #[must_use]
-    pub fn beyond_us(&self, one_in: u64) -> Option<f64> {
+    pub(crate) fn beyond_us(&self, one_in: u64) -> Option<f64> {
         let is_supported = self.count() >= BEYOND_MIN * one_in;
         is_supported.then(|| microseconds(self.at(1.0 - 1.0 / one_in as f64)))
     }
 
     /// The longest in microseconds, if there is one.
     #[must_use]
-    pub fn max_us(&self) -> Option<f64> {
+    pub(crate) fn max_us(&self) -> Option<f64> {
         (self.count() > 0).then(|| microseconds(Duration::from_nanos(self.histogram.max())))
     }
 
     /// The figures as they are published.
     #[must_use]
-    pub fn published(&self) -> Latency {
+    pub(crate) fn published(&self) -> Latency {
         Latency {
             count: self.count(),
             mean: (self.count() > 0).then(|| self.histogram.mean() / 1e3),
@@ -156,7 +156,7 @@ impl Distribution {
     /// How many there are from each bound up to the next; the last row has no end. What is below
     /// the first bound counts in the first row.
     #[must_use]
-    pub fn rows(&self, bounds_us: &[f64]) -> Vec<u64> {
+    pub(crate) fn rows(&self, bounds_us: &[f64]) -> Vec<u64> {
         let mut rows = vec![0; bounds_us.len()];
         for step in self.histogram.iter_recorded() {
             let us = microseconds(Duration::from_nanos(step.value_iterated_to()));
@@ -196,13 +196,13 @@ impl Default for Distribution {
 
 /// A time in microseconds, as results have it.
 #[must_use]
-pub fn microseconds(time: Duration) -> f64 {
+pub(crate) fn microseconds(time: Duration) -> f64 {
     time.as_secs_f64() * 1e6
 }
 
 /// A time in nanoseconds, 584 years at most.
 #[must_use]
-pub fn nanoseconds(latency: Duration) -> u64 {
+pub(crate) fn nanoseconds(latency: Duration) -> u64 {
     u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX)
 }
 

@@ -59,7 +59,7 @@ impl TargetResult {
 
     /// The median of `figure` over the repetitions that have it.
     #[must_use]
-    pub fn backlog_median(&self, figure: BacklogFigure) -> Option<f64> {
+    pub(crate) fn backlog_median(&self, figure: BacklogFigure) -> Option<f64> {
         let median = Spread::of(self.backlog_reads(figure).into_iter().flatten()).median;
         median.is_finite().then_some(median)
     }

@@ -34,7 +34,8 @@ pub(crate) use fault::hand_back_name;
 pub use fault::{FaultDelivery, FaultKind, FaultResult, Gap};
 pub use latency::{CurvePoint, Latency, Stages};
 pub use observed::{HostFigures, HostUse, LimitCheck, PartitionFigures, StoredBatches, Throttling};
-pub use plan::{Estimate, Goal, KNEE_RULE, Knee, Lineup, Point, Preference, Question, WorkerClock};
+pub(crate) use plan::KNEE_RULE;
+pub use plan::{Estimate, Goal, Knee, Lineup, Point, Preference, Question, WorkerClock};
 pub use preheat::Preheat;
 pub use series::{HeatMap, Second};
 
@@ -42,7 +43,7 @@ pub use series::{HeatMap, Second};
 pub const VERSION: u32 = 1;
 
 /// What a note says where the figures are those of the load generator.
-pub const DRIVER_BOUND: &str = "the driver, not the broker";
+pub(crate) const DRIVER_BOUND: &str = "the driver, not the broker";
 
 /// The entry of [`TargetResult::broker`] with the product and its version, if they are known.
 pub const PRODUCT: &str = "product";

@@ -65,7 +65,7 @@ pub enum Pacer {
 impl Pacer {
     /// How long before a record is due it is awake.
     #[must_use]
-    pub fn spin(self) -> Duration {
+    pub(crate) fn spin(self) -> Duration {
         Duration::from_micros(if self == Self::Spin { 100 } else { 0 })
     }
 }
@@ -108,7 +108,7 @@ pub enum BatchAs {
 impl BatchAs {
     /// The driver that runs the real client.
     #[must_use]
-    pub fn driver(self) -> Driver {
+    pub(crate) fn driver(self) -> Driver {
         match self {
             Self::Java => Driver::Java,
             Self::Librdkafka => Driver::Librdkafka,

@@ -125,7 +125,7 @@ impl Scenario {
     ///
     /// # Errors
     /// When a setting is unknown.
-    pub fn consumer(&self, servers: &str) -> Result<ConsumerConfig> {
+    pub(crate) fn consumer(&self, servers: &str) -> Result<ConsumerConfig> {
         let mut config = ConsumerConfig::new(servers);
         CLIENT_ID.clone_into(&mut config.client.client_id);
         if self.has_transactions() || !self.reply_topic.is_empty() {
@@ -146,7 +146,7 @@ impl Scenario {
     ///
     /// # Errors
     /// When one is not `name=value`.
-    pub fn topic_configs(&self) -> Result<Vec<(String, String)>> {
+    pub(crate) fn topic_configs(&self) -> Result<Vec<(String, String)>> {
         let flush = match self.durability {
             Durability::Broker => None,
             Durability::Flushed => Some("1".to_owned()),

@@ -5,7 +5,7 @@ use std::fmt;
 use clap::ValueEnum;
 
 use super::{
-    choices::{BatchAs, Content, Driver, Mode},
+    choices::{BatchAs, Content, Driver, Mode, Pacer},
     fields::{PRODUCER_FIELDS, Scenario, setting_name},
 };
 use crate::arrivals::Pattern;
@@ -63,7 +63,7 @@ impl fmt::Display for Scenario {
         }
         out.write_str(&self.describe_records())?;
         out.write_str(&self.describe_transactions())?;
-        if self.pacer == super::choices::Pacer::Spin {
+        if self.pacer == Pacer::Spin {
             write!(out, ", spinning pacer")?;
         }
         if !self.faults.is_empty() {

@@ -18,7 +18,7 @@ impl Scenario {
 
     /// When the measurement begins, since the start of the load.
     #[must_use]
-    pub fn warmup(&self) -> Duration {
+    pub(crate) fn warmup(&self) -> Duration {
         Duration::from_secs(self.warmup_s)
     }
 
@@ -75,7 +75,7 @@ impl Scenario {
 
     /// Whether the load measures an application, by its replies or by its group.
     #[must_use]
-    pub fn has_application(&self) -> bool {
+    pub(crate) fn has_application(&self) -> bool {
         !self.reply_topic.is_empty() || !self.watch_group.is_empty()
     }
 

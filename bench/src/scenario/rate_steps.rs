@@ -138,7 +138,7 @@ impl Scenario {
     ///
     /// # Errors
     /// When the trace cannot be read.
-    pub fn schedule(&self) -> Result<Arrivals> {
+    pub(crate) fn schedule(&self) -> Result<Arrivals> {
         let rate = self.rate;
         let shape = match self.arrivals {
             Pattern::Constant => Shape::Constant { rate },

@@ -69,13 +69,13 @@ pub struct Target {
     /// Its name in the report.
     pub name: String,
     /// Addresses to ask first, separated by commas.
-    pub servers: String,
+    pub(crate) servers: String,
     /// Its process, if it runs on this host.
-    pub broker_pid: Option<u32>,
+    pub(crate) broker_pid: Option<u32>,
     /// Where it tells of itself.
-    pub prometheus: Option<Endpoint>,
+    pub(crate) prometheus: Option<Endpoint>,
     /// Length of the load that it wants before any that counts, in seconds.
-    pub preheat_s: u64,
+    pub(crate) preheat_s: u64,
     /// Whether it is a Kafka that was started for the run.
     pub(crate) is_new_jvm: bool,
     /// The process that listens at its first address, unless the user has chosen one.
