@@ -66,7 +66,7 @@ fn topics(partitions: usize) -> Vec<Topic<'static>> {
 /// A request frame behind its length, as it is received.
 fn request_frame<R: Request>(version: i16, body: &R) -> Chain {
     let client_id = Some("producer-1".into());
-    let header = RequestHeader { key: R::KEY, version, correlation_id: 7, client_id };
+    let header = RequestHeader { key: R::API, version, correlation_id: 7, client_id };
     let frame = encoder().request(&header, body).expect("a frame");
     received(&frame.to_vec()[LENGTH_BYTES..])
 }

@@ -28,7 +28,7 @@ use millrace_net::{
         config::ClientConfig,
     },
     wire::{
-        ApiHeader, Encoder, Grouped, Item, Message, Request, Topic,
+        Encoder, Grouped, Item, Message, Request, RequestHeader, Topic,
         produce::{PartitionProduceData, ProduceRequest},
     },
 };
@@ -71,8 +71,8 @@ impl Requests {
         let topics = Grouped::Values { topics: &topics, partitions: &partitions };
         let body = ProduceRequest { acks: -1, timeout_ms: 60_000, topics, ..Default::default() };
         let key = ProduceRequest::API;
-        let header = ApiHeader { key, version: VERSION, correlation_id: 1, client_id: None };
-        self.encoder.request_with(&header, &body).expect("it fits").to_vec()
+        let header = RequestHeader { key, version: VERSION, correlation_id: 1, client_id: None };
+        self.encoder.request(&header, &body).expect("it fits").to_vec()
     }
 }
 

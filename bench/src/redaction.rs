@@ -38,8 +38,7 @@ impl Scenario {
     pub fn remove_foreign_settings(&mut self) -> Vec<String> {
         let is_foreign = |setting: &mut String| {
             let (name, value) = split_setting(setting).unwrap_or_default();
-            let is_known = crate::compression::is_level(name)
-                || ProducerConfig::new("").set_if_known(name, value).unwrap_or(false)
+            let is_known = ProducerConfig::new("").set_if_known(name, value).unwrap_or(false)
                 || ConsumerConfig::new("").set_if_known(name, value).unwrap_or(false);
             !is_known || name == "bootstrap.servers"
         };

@@ -19,7 +19,6 @@ mod monitor;
 mod peer;
 pub mod recorder;
 mod registry;
-mod released;
 pub mod security;
 pub mod session;
 pub mod sink;

@@ -8,11 +8,6 @@ use std::time::Duration;
 
 pub use self::overload::*;
 pub(crate) use self::registry::*;
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::{
-    limits::{SEND_PIECE_SHORT_BYTES, SEND_RATE_MIN_BYTES_PER_S, UNSENT_GRACE_SHORT},
-    renamed::{CONNECTIONS_HELD_BACK_MAX, PRODUCE_TURN_NS},
-};
 
 /// Connections over their rate quota that a listener keeps open for the throttle delay. It closes
 /// further ones at once.

@@ -60,6 +60,10 @@ impl Drop for Report<'_> {
 
 fn attack(entrance: &Entrance) {
     let frames = golden::frames(entrance.key, entrance.is_request);
+    // The APIs of telemetry, share groups and streams have no golden frames.
+    if frames.is_empty() {
+        return;
+    }
     let mut encoder = Encoder::new(Pool::new(64 << 20));
     runs(|random| {
         let (base, other) = (random.choose(&frames), random.choose(&frames));

@@ -9,7 +9,7 @@ use millrace_net::{
         config::ClientConfig,
     },
     wire::{
-        ApiHeader, Encoder, ErrorCode, Request,
+        Encoder, ErrorCode, Request, RequestHeader,
         typed::{
             alter_partition_reassignments::{
                 AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -64,8 +64,8 @@ pub fn query<R: Request, T>(
 }
 
 fn call<R: Request>(broker: SocketAddr, version: i16, request: &R) -> Option<Chain> {
-    let header = ApiHeader { key: R::API, version, correlation_id: 1, client_id: None };
-    let frame = Encoder::new(Pool::new(1 << 20)).request_with(&header, request).expect("a request");
+    let header = RequestHeader { key: R::API, version, correlation_id: 1, client_id: None };
+    let frame = Encoder::new(Pool::new(1 << 20)).request(&header, request).expect("a request");
     let mut connection = Connection::open(broker).expect("the broker listens");
     connection.send_raw(&frame.to_vec()).ok()?;
     Some(Chain::from(Slice::copy_of(&connection.receive_frame().ok()??)))

@@ -13,10 +13,10 @@ use std::{
 
 use millrace_engine::io::buf::{Chain, Pool, Slice};
 use millrace_net::wire::{
-    ApiHeader, ApiId, Cursor, Decode, Encoder,
+    ApiKey, Cursor, Decode, Encoder, RequestHeader,
     fetch::FetchRequest,
     produce::ProduceRequest,
-    testing::{ALL_ENTRANCES, Outcome},
+    testing::{ENTRANCES, Outcome},
     typed::share_fetch::ShareFetchRequest,
 };
 
@@ -115,7 +115,7 @@ impl Prober {
     /// Whether a request is of an API and version that are served, and whole.
     fn is_readable(&mut self, request: &[u8]) -> bool {
         let Some(key) = of_request(request, |header, _| header.key) else { return false };
-        let mut entrances = ALL_ENTRANCES.iter().filter(|entrance| entrance.is_request);
+        let mut entrances = ENTRANCES.iter().filter(|entrance| entrance.is_request);
         let entrance =
             entrances.find(|entrance| entrance.key == key).expect("each API has requests");
         let request = Chain::from(Slice::copy_of(request));
@@ -133,7 +133,7 @@ impl Prober {
         if id_of(answer) != id {
             return Err(format!("it answers {} instead of {id}", id_of(answer)));
         }
-        let mut entrances = ALL_ENTRANCES.iter().filter(|entrance| !entrance.is_request);
+        let mut entrances = ENTRANCES.iter().filter(|entrance| !entrance.is_request);
         let entrance =
             entrances.find(|entrance| entrance.key == key).expect("each API has answers");
         let answer = Chain::from(Slice::copy_of(answer));
@@ -150,8 +150,8 @@ pub fn is_patient(request: &[u8]) -> bool {
     const LONG_MS: i32 = 1_000;
     let waits = of_request(request, |header, body| {
         let wait_ms = match header.key {
-            ApiId::Fetch => FetchRequest::read(body, header.version).map(|it| it.max_wait_ms),
-            ApiId::ShareFetch => {
+            ApiKey::Fetch => FetchRequest::read(body, header.version).map(|it| it.max_wait_ms),
+            ApiKey::ShareFetch => {
                 ShareFetchRequest::read(body, header.version).map(|it| it.max_wait_ms)
             }
             _ => Ok(0),
@@ -166,7 +166,7 @@ pub fn is_patient(request: &[u8]) -> bool {
 #[must_use]
 pub fn group_to_join(request: &[u8]) -> Option<String> {
     let group = of_request(request, |header, mut body| {
-        let joins = matches!(header.key, ApiId::JoinGroup | ApiId::ConsumerGroupHeartbeat);
+        let joins = matches!(header.key, ApiKey::JoinGroup | ApiKey::ConsumerGroupHeartbeat);
         let group = joins.then(|| body.string().ok()).flatten();
         group.map(|group| group.into_owned())
     });
@@ -176,23 +176,26 @@ pub fn group_to_join(request: &[u8]) -> Option<String> {
 /// Whether a request is a Produce with acks=0.
 fn wants_no_answer(request: &[u8]) -> bool {
     let wants_none = of_request(request, |header, body| {
-        header.key == ApiId::Produce
+        header.key == ApiKey::Produce
             && ProduceRequest::read(body, header.version).is_ok_and(|it| it.acks == 0)
     });
     wants_none.unwrap_or(false)
 }
 
 /// What `take` makes of the header and the body of a request, if it is one that is served.
-fn of_request<T>(request: &[u8], take: impl FnOnce(ApiHeader<'_>, Cursor<'_>) -> T) -> Option<T> {
+fn of_request<T>(
+    request: &[u8],
+    take: impl FnOnce(RequestHeader<'_>, Cursor<'_>) -> T,
+) -> Option<T> {
     let request = Chain::from(Slice::copy_of(request));
     let mut body = Cursor::new(&request);
-    let header = ApiHeader::parse(&mut body).ok()?;
+    let header = RequestHeader::read(&mut body).ok()?;
     Some(take(header, body))
 }
 
 /// A whole frame that every broker answers, under this id.
 fn sound(id: i32) -> Vec<u8> {
-    wire::request(ApiId::ApiVersions.code(), 0, id, &[])
+    wire::request(ApiKey::ApiVersions.code(), 0, id, &[])
 }
 
 /// The next answer; none at the end of the connection.
@@ -264,7 +267,7 @@ mod tests {
     #[test]
     fn a_broker_that_does_wrong_is_found_out() {
         // Empty names of the group and the member, and a generation.
-        let whole = &wire::request(ApiId::Heartbeat.code(), 0, 7, &[0; 8])[4..];
+        let whole = &wire::request(ApiKey::Heartbeat.code(), 0, 7, &[0; 8])[4..];
         let cut = &whole[..whole.len() - 1];
         let cases = [
             (Way::Answers, whole, Ok(Reaction::Answer)),
@@ -299,10 +302,10 @@ mod tests {
         // No transactional id, acks, a timeout and no topics.
         let produce = |acks: u8| {
             let body = [&[0xff, 0xff][..], &[acks; 2], &[0; 4], &[0; 4]].concat();
-            wire::request(ApiId::Produce.code(), 7, 1, &body)[4..].to_vec()
+            wire::request(ApiKey::Produce.code(), 7, 1, &body)[4..].to_vec()
         };
         assert!(wants_no_answer(&produce(0)) && !wants_no_answer(&produce(0xff)));
-        let heartbeat = wire::request(ApiId::Heartbeat.code(), 0, 7, &[0; 8]);
+        let heartbeat = wire::request(ApiKey::Heartbeat.code(), 0, 7, &[0; 8]);
         assert!(!wants_no_answer(&heartbeat[4..]) && !wants_no_answer(&[]));
     }
 }

@@ -36,13 +36,11 @@ impl Servers {
 
 /// An admin client that soon gives up on a node that does not respond.
 pub fn admin(servers: &Servers) -> Outcome<Admin> {
-    let config = ClientConfig {
-        request_timeout_ms: 3000,
-        connection_setup_timeout_ms: 1000,
-        default_api_timeout_ms: 4000,
-        retry_backoff_ms: 20,
-        ..ClientConfig::new(&servers.bootstrap)
-    };
+    let mut config = ClientConfig::new(&servers.bootstrap);
+    config.request_timeout_ms = 3000;
+    config.connection_setup_timeout_ms = 1000;
+    config.default_api_timeout_ms = 4000;
+    config.retry_backoff_ms = 20;
     Ok(Admin::connect_secured(config, &servers.security)?)
 }
 

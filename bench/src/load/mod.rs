@@ -192,12 +192,6 @@ impl PerfOptions {
     }
 }
 
-/// Whether a load takes the producer setting `name`, although `ProducerConfig` lacks it.
-#[must_use]
-pub fn is_compression_level(name: &str) -> bool {
-    compression::is_level(name)
-}
-
 impl Load {
     /// Runs the load. With `progress`, it prints lines in the format of Kafka's perf tests.
     ///
@@ -329,7 +323,6 @@ impl Load {
         for property in &self.producer_property {
             let (name, value) = setting("--producer-property", property)?;
             if !ClientSecurity::is_setting(name)
-                && !compression::is_level(name)
                 && owner_of(name).is_none()
                 && !transactions.set_if_known(name, value)?
             {
@@ -337,7 +330,6 @@ impl Load {
             }
         }
         config.validate()?;
-        compression::level(&config, &self.producer_property)?;
         if self.has_transaction_flag() {
             let given = self.transactional_id.clone().or(transactions.transactional_id.take());
             let random = || format!("performance-producer-{:08x}", payload::new_run());

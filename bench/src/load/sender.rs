@@ -14,7 +14,6 @@ use millrace_net::client::{
 
 use super::{Load, report::Commits};
 use crate::{
-    compression,
     recording::Requests,
     transactions::{CommitAfter, Committer},
 };
@@ -34,11 +33,9 @@ impl Sender {
         (config, transactions): (ProducerConfig, TransactionConfig),
     ) -> Result<Self> {
         let security = load.producer_security()?;
-        let level = compression::level(&config, &load.producer_property)?;
         if transactions.transactional_id.is_none() {
             let producer = Producer::connect_secured(config, &security)?;
             producer.partitions(&load.topic)?;
-            producer.set_compression_level(level);
             producer.set_batching(Batching::Java);
             return Ok(Self::Plain(producer));
         }
@@ -46,7 +43,6 @@ impl Sender {
         let limits = CommitAfter::new(records.unwrap_or(0), duration_ms.unwrap_or(0));
         let committer =
             Committer::connect(config, &transactions, &security, limits, &[&load.topic])?;
-        committer.producer().set_compression_level(level);
         committer.producer().set_batching(Batching::Java);
         Ok(Self::Transactional(Box::new(committer)))
     }

@@ -74,7 +74,7 @@ impl Scenario {
 
     fn validate_clients(&self) -> Result<()> {
         if self.driver == Driver::Native {
-            self.compression_level(&self.producer("")?)?;
+            self.producer("")?;
             self.batching()?;
             self.producer_security().check_protocol()?;
         }

@@ -17,7 +17,6 @@ use super::{
     sizes::Sizes,
 };
 use crate::{
-    compression,
     security::among,
     settings::{consumer_lacks, first_broken, setting},
 };
@@ -69,7 +68,7 @@ impl Scenario {
         for property in &self.native_properties() {
             let (name, value) = setting("--producer-property", property)?;
             match self.driver {
-                _ if ClientSecurity::is_setting(name) || compression::is_level(name) => {}
+                _ if ClientSecurity::is_setting(name) => {}
                 _ if TransactionConfig::default().set_if_known(name, value)? => {}
                 Driver::Native if owner_of(name).is_none() => config.set(name, value)?,
                 _ => drop(config.set_if_known(name, value)),

@@ -135,10 +135,7 @@ impl Settings<'_> {
             ("max.in.flight.requests.per.connection", true) => {
                 scenario.max_in_flight = config.max_in_flight;
             }
-            _ if ClientSecurity::is_setting(name)
-                || crate::compression::is_level(name)
-                || self.passes_on(known)? =>
-            {
+            _ if ClientSecurity::is_setting(name) || self.passes_on(known)? => {
                 self.scenario.producer_property.push(format!("{name}={value}"));
             }
             _ => return Ok(false),

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use millrace_engine::text::{escape_controls, split_setting};
 use millrace_net::client::{
-    config::ProducerConfig,
     error::{ClientError, Result},
     producer::Batching,
 };
@@ -39,11 +38,6 @@ impl Scenario {
             queued_records: number(QUEUED_RECORDS)?.unwrap_or(0) as usize,
             sticky: Duration::from_millis(number(STICKY_MS)?.map_or(2 * self.linger_ms, u64::from)),
         })
-    }
-
-    /// The compression level of the native producer. Fails if it is out of range.
-    pub(crate) fn compression_level(&self, config: &ProducerConfig) -> Result<Option<i32>> {
-        compression::level(config, &self.native_properties())
     }
 
     /// The producer properties under the native client's names, without those of [`Batching`].

@@ -21,7 +21,7 @@ use super::{
     named_loads::{LOAD, NamedLoads},
     settle::remove,
 };
-use crate::{compression, quantity::Rate, settings::setting};
+use crate::{quantity::Rate, settings::setting};
 
 /// Most points of a grid that is run, and of one that pairs are picked from.
 const POINTS_MAX: usize = 1_000;
@@ -184,8 +184,7 @@ impl Owner {
     /// Those that are known to have a setting of this name. An error is about the empty value.
     fn all_of(name: &str) -> Vec<Self> {
         let of_producer = ProducerConfig::new("").set_if_known(name, "") != Ok(false)
-            || TransactionConfig::default().set_if_known(name, "") != Ok(false)
-            || compression::is_level(name);
+            || TransactionConfig::default().set_if_known(name, "") != Ok(false);
         let of_consumer = ConsumerConfig::new("").set_if_known(name, "") != Ok(false);
         let of_topic = !of_producer && !of_consumer && topic_definition(name).is_ok();
         let all =

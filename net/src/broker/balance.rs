@@ -70,7 +70,7 @@ mod tests {
     use millrace_engine::io::fake::Random;
 
     use super::*;
-    use crate::wire::ApiId;
+    use crate::wire::ApiKey;
 
     /// How many of `count` connections each shard gets, if they arrive `apart_ms` from each other.
     fn picks(shares_cpus: bool, percents: [u64; 3], count: u64, apart_ms: u64) -> [u64; 3] {
@@ -120,8 +120,8 @@ mod tests {
                     seat.note_request(api);
                     (shard, seat)
                 };
-                let mut idle: Vec<_> = (0..others).map(|_| open(ApiId::Metadata)).collect();
-                clients.push((open(ApiId::Produce), idle.split_off(others - kept)));
+                let mut idle: Vec<_> = (0..others).map(|_| open(ApiKey::Metadata)).collect();
+                clients.push((open(ApiKey::Produce), idle.split_off(others - kept)));
                 if number % leaves_each == 0 {
                     clients.remove(0);
                 }

@@ -21,7 +21,7 @@ use millrace_engine::{
     log::CleanerLimits,
     shard::{
         DownloadBudget, LogDirectory, Shard, ShardSetup, keep_clock_record, message::Message,
-        signal::Signal,
+        semaphore::Semaphore, signal::Signal,
     },
 };
 
@@ -32,8 +32,7 @@ use crate::{
         rebalance::{self, Rebalancer},
     },
     handler::{
-        Broker, DecodedRequests, DiskQueues, LoginTurns, ProducerIds, ResponseBudgets, Semaphore,
-        Settings,
+        Broker, DecodedRequests, DiskQueues, LoginTurns, ProducerIds, ResponseBudgets, Settings,
     },
     limits,
     recorder::{Recorder, Refusal},
@@ -60,9 +59,9 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
     let tiering = super::tiering::start(&shard, &plan);
     let broker = Rc::new(broker_of(&plan, shard.clone(), recorder));
     let connections =
-        Connections::of_node(broker.clone(), plan.memory_scale, plan.connection_counts.clone());
+        Connections::new(broker.clone(), plan.memory_scale, plan.connection_counts.clone());
     let mut rebalancer = Rebalancer::new(connections.clone());
-    env.spawn(conn::sweep::run_with(connections.clone(), move |now_ns| rebalancer.round(now_ns)));
+    env.spawn(conn::sweep::run(connections.clone(), move |now_ns| rebalancer.round(now_ns)));
     env.spawn(conn::moves::receive(connections.clone()));
     env.spawn(rebalance::force_moves(connections.clone()));
     if broker.quorum.is_some() {
@@ -301,7 +300,7 @@ async fn serve(broker: &Rc<Broker>, connections: &Rc<Connections>, mut limit: Ad
         };
         if let Some(place) = limit.take(config.connection_limits(), address).await {
             let places = Box::new((place, on_node));
-            env.spawn(conn::serve_placed(connections.clone(), arrival, Some(seat), places));
+            env.spawn(conn::serve(connections.clone(), arrival, Some(seat), places));
         } else {
             broker.recorder.refused(Refusal::AddressLimit, address, env.monotonic_ns());
         }

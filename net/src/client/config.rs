@@ -3,7 +3,9 @@
 //! This module parses and validates the settings. An unknown setting, an invalid value or a
 //! conflict between settings is reported before anything is sent.
 
-use millrace_engine::batch::Codec;
+use std::ops::RangeInclusive;
+
+use millrace_engine::{batch::Codec, text::escape_controls};
 
 use super::{
     error::{ClientError, Result},
@@ -14,6 +16,7 @@ use super::{
 
 /// The settings that producers, consumers and admin clients share.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct ClientConfig {
     /// `bootstrap.servers`: `host:port`, several separated by commas.
     pub bootstrap_servers: String,
@@ -107,6 +110,7 @@ impl Acks {
 
 /// Settings of a producer.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct ProducerConfig {
     /// How to reach the cluster.
     pub client: ClientConfig,
@@ -131,6 +135,10 @@ pub struct ProducerConfig {
     pub enable_idempotence: Option<bool>,
     /// `compression.type`.
     pub compression_type: Codec,
+    /// `compression.gzip.level`: up to 9, or -1 for the library's default.
+    pub compression_gzip_level: i32,
+    /// `compression.zstd.level`: -131072 to 22.
+    pub compression_zstd_level: i32,
     /// `partitioner.class`.
     pub partitioner: Strategy,
     /// `max.request.size`: the largest record and request, in bytes.
@@ -157,6 +165,8 @@ impl ProducerConfig {
             max_in_flight: 5,
             enable_idempotence: None,
             compression_type: Codec::None,
+            compression_gzip_level: -1,
+            compression_zstd_level: 3,
             partitioner: Strategy::Sticky,
             max_request_size: 1 << 20,
         }
@@ -188,11 +198,26 @@ impl ProducerConfig {
             }
             "enable.idempotence" => self.enable_idempotence = Some(boolean(name, value)?),
             "compression.type" => self.compression_type = codec(value)?,
+            "compression.gzip.level" => self.compression_gzip_level = level(name, value, -1..=9)?,
+            // It is only checked, because this client's lz4 has one level.
+            "compression.lz4.level" => _ = level(name, value, 1..=17)?,
+            "compression.zstd.level" => {
+                self.compression_zstd_level = level(name, value, -131_072..=22)?;
+            }
             "partitioner.class" => self.partitioner = strategy(value)?,
             "max.request.size" => self.max_request_size = number(name, value)?,
             _ => return self.client.set_if_known(name, value),
         }
         Ok(true)
+    }
+
+    /// The level of the chosen codec, if it has levels.
+    pub(super) fn compression_level(&self) -> Option<i32> {
+        match self.compression_type {
+            Codec::Gzip => Some(self.compression_gzip_level),
+            Codec::Zstd => Some(self.compression_zstd_level),
+            Codec::None | Codec::Snappy | Codec::Lz4 => None,
+        }
     }
 
     /// Whether idempotence is enabled. If it was not set explicitly, it is enabled when `acks`,
@@ -280,6 +305,7 @@ impl IsolationLevel {
 
 /// Settings of a consumer.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct ConsumerConfig {
     /// How to reach the cluster.
     pub client: ClientConfig,
@@ -407,6 +433,13 @@ fn codec(value: &str) -> Result<Codec> {
     })
 }
 
+fn level(name: &str, value: &str, range: RangeInclusive<i32>) -> Result<i32> {
+    value.parse().ok().filter(|it| range.contains(it)).ok_or_else(|| {
+        let (value, least, most) = (escape_controls(value), range.start(), range.end());
+        ClientError::invalid(format!("{name}={value}: expected a level from {least} to {most}"))
+    })
+}
+
 fn strategy(value: &str) -> Result<Strategy> {
     // Kafka takes a Java class; its last part is enough here.
     match value.rsplit('.').next().unwrap_or(value) {
@@ -453,6 +486,21 @@ mod tests {
         assert!(error.to_string().starts_with("lingerms is not a setting"), "{error}");
         assert!(config.set("linger.ms", "soon").is_err());
         assert_eq!(config.set_if_known("lingerms", "soon"), Ok(false));
+    }
+
+    #[test]
+    fn only_the_level_of_the_chosen_codec_applies() {
+        let mut config = ProducerConfig::new("a:1");
+        for (codec, level) in [("gzip", "7"), ("lz4", "17"), ("zstd", "-5")] {
+            let name = format!("compression.{codec}.level");
+            config.set(&name, level).expect("in range");
+            let error = config.set(&name, "23").expect_err("out of range");
+            assert!(error.to_string().contains("expected a level from"), "{error}");
+        }
+        for (codec, level) in [("gzip", Some(7)), ("lz4", None), ("zstd", Some(-5))] {
+            config.set("compression.type", codec).expect("a codec");
+            assert_eq!(config.compression_level(), level);
+        }
     }
 
     #[test]

@@ -19,7 +19,7 @@ use super::{
     security::ClientSecurity,
 };
 use crate::wire::{
-    ApiId, ErrorCode, Request,
+    ApiKey, ErrorCode, Request,
     typed::{
         StrBytes,
         metadata::{MetadataRequest, MetadataRequestTopic},
@@ -196,7 +196,7 @@ impl Links {
         R: for<'r> Request<Response<'r> = A>,
     {
         self.with_link(node_id, |link| {
-            let version = link.versions().pick_for(R::API, cap)?;
+            let version = link.versions().pick(R::API, cap)?;
             let request = make(version);
             let (frame, version) = link.exchange(&request, version, deadline)?;
             link.read::<R>(&frame, version)
@@ -280,7 +280,7 @@ impl Links {
     /// When no broker is reached, or there is no common version.
     pub fn version_at_any<R: Request>(&mut self, deadline: Instant) -> Result<i16> {
         let node_id = self.any_node(deadline)?;
-        self.link(node_id)?.versions().pick_for(R::API, i16::MAX)
+        self.link(node_id)?.versions().pick(R::API, i16::MAX)
     }
 
     /// Runs `attempt` until it succeeds, fails for good, or `deadline` passes.
@@ -411,8 +411,8 @@ impl Links {
 
 /// Fails if `link` leads to a controller listener, which describes the quorum and has no Metadata.
 fn refuse_controller(link: &Link, address: &str) -> Result<()> {
-    let offers = |key| link.versions().pick_for(key, i16::MAX).is_ok();
-    if offers(ApiId::DescribeQuorum) && !offers(ApiId::Metadata) {
+    let offers = |key| link.versions().pick(key, i16::MAX).is_ok();
+    if offers(ApiKey::DescribeQuorum) && !offers(ApiKey::Metadata) {
         let text = format!("{address} is a controller listener; use the address of a broker");
         return Err(ClientError::invalid(text));
     }

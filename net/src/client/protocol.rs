@@ -6,12 +6,9 @@ use std::collections::HashMap;
 
 use super::error::{ClientError, Result};
 use crate::wire::{
-    ApiId,
+    ApiKey,
     api_versions::{ApiVersionsRequest, ApiVersionsResponse},
 };
-
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::greeting;
 
 /// The version ranges that one broker offers, as its ApiVersions answer says.
 #[derive(Clone, Debug, Default)]
@@ -35,7 +32,7 @@ impl Versions {
     ///
     /// # Errors
     /// `Protocol` when there is none.
-    pub(crate) fn pick_for(&self, key: ApiId, cap: i16) -> Result<i16> {
+    pub fn pick(&self, key: ApiKey, cap: i16) -> Result<i16> {
         let api = key.api();
         let Some((min, max)) = self.ranges.get(&key.code()).copied() else {
             return Err(ClientError::unsupported_api(format!(
@@ -69,28 +66,28 @@ pub fn api_versions_request() -> ApiVersionsRequest<'static> {
 mod tests {
     use super::*;
 
-    fn offering(key: ApiId, min: i16, max: i16) -> Versions {
+    fn offering(key: ApiKey, min: i16, max: i16) -> Versions {
         Versions { ranges: HashMap::from([(key.code(), (min, max))]) }
     }
 
     #[test]
     fn speaks_the_highest_common_version() {
-        let versions = offering(ApiId::Metadata, 0, 200);
-        let newest = ApiId::Metadata.api().max;
-        assert_eq!(versions.pick_for(ApiId::Metadata, i16::MAX).expect("common"), newest);
-        assert_eq!(versions.pick_for(ApiId::Metadata, 7).expect("capped"), 7);
-        let old = offering(ApiId::Metadata, 0, 4);
-        assert_eq!(old.pick_for(ApiId::Metadata, 12).expect("old"), 4);
+        let versions = offering(ApiKey::Metadata, 0, 200);
+        let newest = ApiKey::Metadata.api().max;
+        assert_eq!(versions.pick(ApiKey::Metadata, i16::MAX).expect("common"), newest);
+        assert_eq!(versions.pick(ApiKey::Metadata, 7).expect("capped"), 7);
+        let old = offering(ApiKey::Metadata, 0, 4);
+        assert_eq!(old.pick(ApiKey::Metadata, 12).expect("old"), 4);
     }
 
     #[test]
     fn says_what_both_sides_speak_when_they_cannot_talk() {
-        let future = offering(ApiId::Metadata, 100, 200);
-        let error = future.pick_for(ApiId::Metadata, 12).expect_err("no overlap");
+        let future = offering(ApiKey::Metadata, 100, 200);
+        let error = future.pick(ApiKey::Metadata, 12).expect_err("no overlap");
         assert!(error.to_string().contains("100 to 200"), "{error}");
-        let error = Versions::default().pick_for(ApiId::Metadata, 12).expect_err("absent");
+        let error = Versions::default().pick(ApiKey::Metadata, 12).expect_err("absent");
         assert!(error.to_string().contains("does not support"), "{error}");
         // Produce below 3 is advertised by brokers and spoken by nobody.
-        assert!(offering(ApiId::Produce, 0, 2).pick_for(ApiId::Produce, 12).is_err());
+        assert!(offering(ApiKey::Produce, 0, 2).pick(ApiKey::Produce, 12).is_err());
     }
 }

@@ -23,7 +23,7 @@ use crate::{
     counting::counted,
     handler::filled,
     wire::{
-        API_TABLE, ApiKey, Encoder, ErrorCode, List, Message,
+        ApiKey, Encoder, ErrorCode, List, Message, SERVED_APIS,
         api_versions::{ApiVersion, ApiVersionsResponse},
         tests::golden,
         typed::{
@@ -140,11 +140,11 @@ impl Answer {
     }
 
     fn of<M: Message>(body: &M) -> Self {
-        Self::at(M::KEY.api().max, body)
+        Self::at(M::API.api().max, body)
     }
 
     fn at<M: Message>(version: i16, body: &M) -> Self {
-        Self::new(M::KEY, version, encoded(version, 0, body)[4..].to_vec())
+        Self::new(M::API, version, encoded(version, 0, body)[4..].to_vec())
     }
 }
 
@@ -305,7 +305,7 @@ fn hostile_greetings_are_refused_or_offer_what_we_speak() {
         let (linked, counts) = counted(|| linked(&said, &config));
         assert!(counts.peak <= MEMORY_BASE_BYTES, "{counts:?}");
         let Ok((link, _theirs)) = linked else { return false };
-        for api in API_TABLE {
+        for api in SERVED_APIS {
             if let Ok(version) = link.versions().pick(api.key, i16::MAX) {
                 assert!(api.key.serves(version), "{:?} {version}", api.key);
             }

@@ -57,7 +57,7 @@ pub mod tests {
         (0..topic.partitions).try_for_each(|it| consumer.seek("t", it, 0))?;
         let mut counts = Vec::new();
         for key in 0..21 {
-            assert!(producer.offer(Instant::now(), Some(&[key]), b"v", ())?);
+            assert!(producer.offer(Instant::now(), Some(&[key]), b"v", &[], ())?);
             while !producer.is_idle() {
                 drop(producer.poll(Instant::now() + WAIT)?);
             }

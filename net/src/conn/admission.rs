@@ -8,12 +8,15 @@ use std::{cell::Cell, future::poll_fn, rc::Rc, task::Poll};
 pub(super) use millrace_engine::shard::admission::Admitted;
 use millrace_engine::{
     io::{Clock, Spawn, buf::Chain, race, runtime::RealEnv},
-    shard::admission::{ConnectionWindow, ProduceWindow},
+    shard::{
+        admission::{ConnectionWindow, ProduceWindow},
+        semaphore::Semaphore,
+    },
 };
 
 use super::Shared;
 use crate::{
-    handler::{Broker, Semaphore, produce},
+    handler::{Broker, produce},
     limits,
     recorder::{Bottleneck, Recorder},
 };

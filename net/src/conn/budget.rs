@@ -9,12 +9,12 @@
 
 use std::{cell::Cell, time::Duration};
 
-use millrace_engine::io::runtime::MemoryScale;
-
-use crate::{
-    handler::{Kind, Permit, Semaphore},
-    limits,
+use millrace_engine::{
+    io::runtime::MemoryScale,
+    shard::semaphore::{Permit, Semaphore},
 };
+
+use crate::{handler::Kind, limits};
 
 /// Requests wait only for others of their class, so slow senders of large requests hold up no
 /// smaller ones.

@@ -12,7 +12,7 @@ use crate::{
     handler::{self, Kind},
     limits,
     wire::{
-        ApiId, DecodeError, InvalidRequest, frame::request_length, typed::carries_group_metadata,
+        ApiKey, DecodeError, InvalidRequest, frame::request_length, typed::carries_group_metadata,
     },
 };
 
@@ -169,9 +169,9 @@ impl Frames {
         self.api().map_or(Kind::Plain, handler::kind_of)
     }
 
-    fn api(&self) -> Option<ApiId> {
+    fn api(&self) -> Option<ApiKey> {
         let [.., high, low] = self.front::<{ LENGTH_PREFIX_BYTES + KEY_BYTES }>();
-        ApiId::from_i16(i16::from_be_bytes([high, low]))
+        ApiKey::from_i16(i16::from_be_bytes([high, low]))
     }
 
     fn skip(&mut self, count: usize) {
@@ -332,7 +332,7 @@ mod tests {
     /// A complete frame of any API was held, up to 100 MiB, before it was found too long for it.
     #[test]
     fn a_length_over_what_the_api_needs_is_refused_by_its_key() {
-        let begun = |key: ApiId, length: usize| {
+        let begun = |key: ApiKey, length: usize| {
             let mut frames = Frames::new(100 << 20);
             let length = u32::try_from(length).expect("short").to_be_bytes();
             frames.push(Slice::copy_of(&length));
@@ -342,7 +342,7 @@ mod tests {
         };
         for api in crate::wire::SERVED_APIS {
             let longest = handler::kind_of(api.key).frame_cap_bytes();
-            if api.key == ApiId::Produce {
+            if api.key == ApiKey::Produce {
                 assert_eq!(begun(api.key, 100 << 20), Ok(()));
                 continue;
             }

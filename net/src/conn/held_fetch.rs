@@ -13,7 +13,7 @@ use std::{
 use millrace_engine::io::{Clock, race};
 
 use super::{Connections, Queued, Shared, Work};
-use crate::{limits, wire::ApiId};
+use crate::{limits, wire::ApiKey};
 
 /// Runs a fetch, and makes it stop waiting for records if that is due.
 pub(super) async fn run<T>(shared: &Shared, fetch: impl Future<Output = T>) -> T {
@@ -58,7 +58,7 @@ fn is_held_up(queued: &Queued, context: &mut Context<'_>) -> bool {
         // Its records may be those that the fetch waits for.
         Work::Produce(it) => it.is_answered() && pin!(it.settled()).poll(context).is_ready(),
         // A client with a fetch for each partition would end each one with the next, for ever.
-        _ => !matches!(queued.api, ApiId::Fetch | ApiId::ShareFetch),
+        _ => !matches!(queued.api, ApiKey::Fetch | ApiKey::ShareFetch),
     }
 }
 

@@ -23,7 +23,7 @@ pub(crate) mod rebalance;
 mod receive;
 mod slow_client;
 mod socket_buffer;
-pub mod sweep;
+pub(crate) mod sweep;
 #[cfg(test)]
 mod tests;
 mod unsent_records;
@@ -47,10 +47,9 @@ use millrace_engine::{
         net::Stream,
         runtime::MemoryScale,
     },
-    shard::{message::Arrival, signal::Signal},
+    shard::{message::Arrival, semaphore::Semaphore, signal::Signal},
 };
 
-pub use self::reader::serve;
 use self::{
     admission::{Admitted, Producer, Producers},
     budget::{RequestBudget, Reservation},
@@ -66,15 +65,13 @@ use self::{
     usage::Usage,
     wait::{Wait, pause_reading},
 };
-pub(crate) use self::{
-    controller::ControllerConnections, counts::ConnectionCounts, reader::serve_placed,
-};
+pub(crate) use self::{controller::ControllerConnections, counts::ConnectionCounts, reader::serve};
 use crate::{
-    handler::{self, Broker, Peer, ProduceTimeout, QuotaCharge, Semaphore, produce},
+    handler::{self, Broker, Peer, ProduceTimeout, QuotaCharge, produce},
     limits,
     recorder::Seat,
     security::{Admission, Ticket, tls::Transport},
-    wire::{ApiHeader, ApiId, Cursor, DecodeError, InvalidRequest},
+    wire::{ApiKey, Cursor, DecodeError, InvalidRequest, RequestHeader},
 };
 
 /// A request whose answer is due after those before it.
@@ -94,7 +91,7 @@ struct Queued {
     work: Work,
     /// Memory that it takes until it is answered, in bytes.
     bytes: usize,
-    api: ApiId,
+    api: ApiKey,
     /// When its last bytes were read, on the monotonic clock.
     received_ns: u64,
 }
@@ -237,21 +234,8 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// No connections yet.
-    #[must_use]
-    pub fn new(broker: Rc<Broker>) -> Rc<Self> {
-        Self::scaled(broker, MemoryScale::default())
-    }
-
-    /// No connections yet, on a shard under a memory limit.
-    #[must_use]
-    pub fn scaled(broker: Rc<Broker>, memory_scale: MemoryScale) -> Rc<Self> {
-        let counts = ConnectionCounts::new(&broker.config);
-        Self::of_node(broker, memory_scale, counts)
-    }
-
-    /// As [`Connections::scaled`], on one of several shards that share `counts`.
-    pub(crate) fn of_node(
+    /// No connections yet, on one of the shards that share `counts`.
+    pub(crate) fn new(
         broker: Rc<Broker>,
         memory_scale: MemoryScale,
         counts: ConnectionCounts,
@@ -416,7 +400,7 @@ async fn start(shared: &Rc<Shared>, mut frame: Chain) -> Option<(handler::Kind, 
     // The frame may have waited in the buffer, so the time of its arrival does not count.
     peer.admits(api, broker.shard.env()).then_some(())?;
     // The first request of a connection comes before the kernel has grown its buffer.
-    if matches!(api, ApiId::ApiVersions | ApiId::Produce) {
+    if matches!(api, ApiKey::ApiVersions | ApiKey::Produce) {
         let burst_bytes = QuotaCharge::producer_burst(broker, peer, &header);
         let is_charged = !api.is_mirror_request(header.version);
         shared.socket_buffer.set_quota(&shared.stream, burst_bytes.filter(|_| is_charged));
@@ -433,7 +417,7 @@ async fn start(shared: &Rc<Shared>, mut frame: Chain) -> Option<(handler::Kind, 
         }
         // What was sent before it is answered, or waits as it may: a Produce or a Fetch.
         handler::Kind::Produce => {
-            let quota = QuotaCharge::of_header(broker, peer, &header);
+            let quota = QuotaCharge::of(broker, peer, &header);
             await_overlapping(shared, &mut frame).await;
             let admitted = admission::admit(shared, &mut frame).await;
             if shared.closing.get()
@@ -485,8 +469,8 @@ async fn await_overlapping(shared: &Rc<Shared>, frame: &mut Chain) {
 fn header_of<'a>(
     shared: &Shared,
     frame: &'a Chain,
-) -> Option<(&'static handler::Row<ApiId>, ApiHeader<'a>)> {
-    let found = ApiHeader::parse(&mut Cursor::new(frame)).and_then(|header| {
+) -> Option<(&'static handler::Row, RequestHeader<'a>)> {
+    let found = RequestHeader::read(&mut Cursor::new(frame)).and_then(|header| {
         let row = handler::row_of(header.key).ok_or(DecodeError::UnknownApi(header.key.code()))?;
         Ok((row, header))
     });

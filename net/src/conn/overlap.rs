@@ -12,20 +12,20 @@ use millrace_engine::{
 };
 
 use super::{Shared, wait_for, writer};
-use crate::{handler, limits, wire::ApiId};
+use crate::{handler, limits, wire::ApiKey};
 
 /// The response of such a request, and the memory that was counted for it.
 pub(super) type Overlapping = Join<(Option<Chain>, usize)>;
 
 /// Whether a request can start now, beside those that are open.
-pub(super) fn is_possible(shared: &Shared, api: ApiId, frame_bytes: usize) -> bool {
+pub(super) fn is_possible(shared: &Shared, api: ApiKey, frame_bytes: usize) -> bool {
     handler::overlaps(api)
         && shared.open.get() == shared.overlapping.get()
         && frame_bytes <= limits::WAITING_REQUEST_BYTES
         && !shared.closing.get()
 }
 
-pub(super) fn start(shared: &Rc<Shared>, api: ApiId, frame: Chain) -> Overlapping {
+pub(super) fn start(shared: &Rc<Shared>, api: ApiKey, frame: Chain) -> Overlapping {
     let (join, task) = (Join::new(1), shared.clone());
     let slot = join.slot(0);
     shared.peer.order.placed.rearm();

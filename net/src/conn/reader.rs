@@ -26,12 +26,7 @@ use crate::{
 };
 
 /// Serves one connection on the calling shard, until it ends or moves to another.
-pub async fn serve(connections: Rc<Connections>, arrival: Arrival) {
-    serve_placed(connections, arrival, None, Box::new(())).await;
-}
-
-/// As [`serve`], for a connection that the node has counted.
-pub(crate) async fn serve_placed(
+pub(crate) async fn serve(
     connections: Rc<Connections>,
     arrival: Arrival,
     seat: Option<Seat>,

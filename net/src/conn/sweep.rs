@@ -11,12 +11,9 @@ use super::{Connections, Shared, held_fetch};
 use crate::limits;
 
 /// Looks at the connections for as long as the shard lives; at a stop it wakes them all.
-pub async fn run(connections: Rc<Connections>) {
-    run_with(connections, |_| ()).await;
-}
-
-/// Also calls `each_round` with the monotonic time, which saves an idle shard a second timer.
-pub(crate) async fn run_with(connections: Rc<Connections>, each_round: impl FnMut(u64)) {
+///
+/// Calls `each_round` with the monotonic time, which saves an idle shard a second timer.
+pub(crate) async fn run(connections: Rc<Connections>, each_round: impl FnMut(u64)) {
     let leaderships = held_fetch::follow_leaderships(&connections);
     millrace_engine::io::race(run_rounds(&connections, each_round), leaderships).await;
 }

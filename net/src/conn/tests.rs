@@ -45,9 +45,19 @@ const SECOND_NS: u64 = 1_000_000_000;
 
 /// A request as it is sent, with its length.
 fn frame_of<R: Request>(version: i16, request: &R) -> Vec<u8> {
-    let header = ApiHeader { key: R::API, version, correlation_id: 1, client_id: None };
-    let frame = Encoder::new(Pool::new(4 << 20)).request_with(&header, request).expect("fits");
+    let header = RequestHeader { key: R::API, version, correlation_id: 1, client_id: None };
+    let frame = Encoder::new(Pool::new(4 << 20)).request(&header, request).expect("fits");
     frame.to_vec()
+}
+
+/// The connections of a node's only shard.
+fn scaled(broker: Rc<Broker>, scale: MemoryScale) -> Rc<Connections> {
+    let counts = ConnectionCounts::new(&broker.config);
+    Connections::new(broker, scale, counts)
+}
+
+fn unscaled(broker: Rc<Broker>) -> Rc<Connections> {
+    scaled(broker, MemoryScale::default())
 }
 
 /// A client of this host.
@@ -101,7 +111,7 @@ async fn until(connections: &Rc<Connections>, holds: impl Fn(&Shared) -> bool) -
 fn only_stalled_connections_that_hold_up_others_are_closed() {
     const BYTES: usize = BEGUN_BYTES_PER_SHARD / 2 / 16;
     on_a_shard(async |broker| {
-        let (env, connections) = (broker.shard.env(), Connections::new(broker.clone()));
+        let (env, connections) = (broker.shard.env(), unscaled(broker.clone()));
         let (_client, crowd) = idle(&connections, 17);
         let reserve = || connections.budget.reserve(budget::Class::Produce, BYTES);
         for one in &crowd[..16] {
@@ -127,7 +137,7 @@ fn only_stalled_connections_that_hold_up_others_are_closed() {
 fn a_memory_limit_lowers_the_bound_but_any_single_request_fits() {
     on_a_shard(async |broker| {
         let scale = millrace_engine::io::runtime::MemoryScale::new(256 << 20, 1);
-        let connections = Connections::scaled(broker, scale);
+        let connections = scaled(broker, scale);
         let ask = |one: &Shared, bytes| one.enqueue(queued(bytes));
         let (_client, crowd) = idle(&connections, 3);
         assert!(ask(&crowd[0], 90 << 20) && ask(&crowd[1], 16 << 20) && !crowd[0].closing.get());
@@ -140,7 +150,7 @@ fn a_memory_limit_lowers_the_bound_but_any_single_request_fits() {
 fn who_waits_with_most_goes_first() {
     const LARGE: usize = 4 << 20;
     on_a_shard(async |broker| {
-        let connections = Connections::new(broker);
+        let connections = unscaled(broker);
         let ask = |one: &Shared, bytes| one.enqueue(queued(bytes));
         let (_client, crowd) = idle(&connections, QUEUED_BYTES_PER_SHARD / LARGE + 1);
         let (greedy, honest) = crowd.split_last().expect("there are some");
@@ -163,9 +173,9 @@ fn a_small_request_counts_what_it_keeps_and_leaves_the_reserve() {
     const KEPT_BYTES: usize = 4096;
     on_a_shard(async |broker| {
         let env = broker.shard.env();
-        let connections = Connections::new(broker.clone());
+        let connections = unscaled(broker.clone());
         let (mut client, socket) = connected();
-        env.spawn(serve(connections.clone(), arrival(socket)));
+        env.spawn(serve(connections.clone(), arrival(socket), None, Box::new(())));
         let most = limits::REQUESTS_OPEN_PER_CONNECTION;
         client.write_all(&waiting_fetch().repeat(most)).expect("sent");
         let one = until(&connections, |one| one.open.get() == most).await;
@@ -188,7 +198,7 @@ fn a_small_request_counts_what_it_keeps_and_leaves_the_reserve() {
 #[test]
 fn a_request_counts_from_the_start_and_is_given_up_with_its_connection() {
     on_a_shard(async |broker| {
-        let connections = Connections::new(broker);
+        let connections = unscaled(broker);
         let (_client, crowd) = idle(&connections, 1);
         let (one, mut frames) = (&crowd[0], Frames::new(1));
         let frame = produce_all("none", PARTITIONS_MAX, Chain::new());
@@ -246,9 +256,9 @@ fn others_have_turns_while_records_are_looked_at() {
 #[test]
 fn what_lies_behind_waiting_requests_leaves_the_shared_buffers_and_counts() {
     on_a_shard(async |broker| {
-        let connections = Connections::new(broker.clone());
+        let connections = unscaled(broker.clone());
         let (mut client, socket) = connected();
-        broker.shard.env().spawn(serve(connections.clone(), arrival(socket)));
+        broker.shard.env().spawn(serve(connections.clone(), arrival(socket), None, Box::new(())));
         let requests = waiting_fetch().repeat(limits::REQUESTS_OPEN_PER_CONNECTION);
         client.write_all(&requests).expect("sent");
         // A whole frame, so that as far as its client goes nothing is begun.
@@ -272,7 +282,7 @@ fn what_lies_behind_waiting_requests_leaves_the_shared_buffers_and_counts() {
 fn what_lies_behind_the_last_request_goes_with_the_connection() {
     on_a_shard(async |broker| {
         let env = broker.shard.env();
-        let connections = Connections::new(broker.clone());
+        let connections = unscaled(broker.clone());
         let (mut client, crowd) = idle(&connections, 1);
         let one = &crowd[0];
         let mut frames = Frames::new(1 << 20);
@@ -328,7 +338,7 @@ fn a_reader_that_cannot_go_on_gives_the_buffers_back_and_takes_no_more() {
 fn answers_outside_the_pools_are_bounded_at_once() {
     const LARGE: usize = UNSENT_OWN_BYTES_PER_SHARD / 3;
     on_a_shard(async |broker| {
-        let connections = Connections::new(broker);
+        let connections = unscaled(broker);
         let (_client, crowd) = idle(&connections, 4);
         let answer = |bytes| {
             let mut buffer = TailBuf::unpooled(bytes);
@@ -350,7 +360,7 @@ fn answers_outside_the_pools_are_bounded_at_once() {
 #[test]
 fn a_consumer_is_closed_only_after_a_long_pause_while_memory_is_short() {
     on_a_shard(async |broker| {
-        let connections = Connections::new(broker.clone());
+        let connections = unscaled(broker.clone());
         let (_client, crowd) = idle(&connections, 2);
         let half = broker.responses.of(handler::ReadSpeed::Fast).max_bytes() / 2;
         let response = Chain::from(TailBuf::zeros(half).freeze());
@@ -467,13 +477,13 @@ fn who_leaves_waits_for_nothing_that_only_reads() {
 fn who_is_reset_waits_no_more_and_who_only_sends_no_more_is_answered() {
     on_a_shard(async |broker| {
         let env = broker.shard.env();
-        let connections = Connections::new(broker.clone());
+        let connections = unscaled(broker.clone());
         let turn = broker.describing.acquire(1).await;
         let request = frame_of(4, &describe_request(10_000));
         let mut clients = Vec::new();
         for _ in 0..2 {
             let (mut client, socket) = connected();
-            env.spawn(serve(connections.clone(), arrival(socket)));
+            env.spawn(serve(connections.clone(), arrival(socket), None, Box::new(())));
             // An answer that is left unread makes the end a reset.
             client.write_all(&frame_of(4, &describe_request(1))).expect("sent");
             client.set_nonblocking(true).expect("a TCP socket");
@@ -577,6 +587,6 @@ fn a_deletion_of_records_is_not_waited_for_beyond_its_time() {
 }
 
 fn queued(bytes: usize) -> Queued {
-    let api = crate::wire::ApiId::Fetch;
+    let api = crate::wire::ApiKey::Fetch;
     Queued { work: Work::Run(Chain::new()), bytes, api, received_ns: 0 }
 }

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 
 use millrace_engine::types::{RecentWork, ShardId, Work};
 
-use crate::{limits::CLIENT_LABEL_CHARS, recorder::Seat, wire::ApiHeader};
+use crate::{limits::CLIENT_LABEL_CHARS, recorder::Seat, wire::RequestHeader};
 
 #[derive(Default)]
 pub(super) struct Usage {
@@ -19,7 +19,7 @@ impl Usage {
         Self { seat, ..Self::default() }
     }
 
-    pub(super) fn count_request(&self, header: &ApiHeader<'_>, bytes: usize, now_ns: u64) {
+    pub(super) fn count_request(&self, header: &RequestHeader<'_>, bytes: usize, now_ns: u64) {
         self.work.add(now_ns, Work::new(1, bytes as u64, 0));
         self.seat.iter().for_each(|it| it.note_request(header.key));
         self.client_id.get_or_init(|| {

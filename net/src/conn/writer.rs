@@ -5,7 +5,7 @@ use std::{pin::pin, rc::Rc};
 use millrace_engine::io::{Clock, buf::Chain, race};
 
 use super::{Queued, Shared, Work, held_fetch};
-use crate::{handler, limits, wire::ApiId};
+use crate::{handler, limits, wire::ApiKey};
 
 /// Takes the connection's work in order, waits for each answer and sends it.
 pub(super) async fn run(shared: Rc<Shared>) {
@@ -24,7 +24,7 @@ pub(super) async fn run(shared: Rc<Shared>) {
         if !sent {
             break;
         }
-        if api == ApiId::ShareFetch {
+        if api == ApiKey::ShareFetch {
             shared.peer.share_sessions.note_sent();
         }
         shared.broker.recorder.answered(api, received_ns, shared.broker.shard.env());
@@ -51,7 +51,7 @@ async fn next(shared: &Rc<Shared>) -> Option<Queued> {
 /// counted for the response is added to `bytes`.
 async fn answer(
     shared: &Rc<Shared>,
-    api: ApiId,
+    api: ApiKey,
     work: Work,
     bytes: &mut usize,
 ) -> Option<Option<Chain>> {
@@ -62,11 +62,11 @@ async fn answer(
         Work::Mirror(started) => {
             Box::pin(started.finish(&shared.broker, &shared.produce_timeout)).await.map(Some)
         }
-        Work::Run(frame) if matches!(api, ApiId::Fetch | ApiId::ShareFetch) => {
+        Work::Run(frame) if matches!(api, ApiKey::Fetch | ApiKey::ShareFetch) => {
             held_fetch::run(shared, pin!(run_request(shared, api, &frame))).await.map(Some)
         }
         Work::Run(frame) => {
-            if api == ApiId::OffsetForLeaderEpoch {
+            if api == ApiKey::OffsetForLeaderEpoch {
                 shared.validated_ns.set(Some(shared.broker.shard.env().monotonic_ns()));
             }
             run_request(shared, api, &frame).await.map(Some)
@@ -81,7 +81,7 @@ async fn answer(
 }
 
 /// Runs a request other than Produce. `None` closes the connection.
-pub(super) async fn run_request(shared: &Shared, api: ApiId, frame: &Chain) -> Option<Chain> {
+pub(super) async fn run_request(shared: &Shared, api: ApiKey, frame: &Chain) -> Option<Chain> {
     let throttle = &shared.peer.throttle;
     race(throttle.until_answered(&shared.broker), shared.closed.wait()).await;
     // The SASL session may have ended while the request was queued.
@@ -92,11 +92,11 @@ pub(super) async fn run_request(shared: &Shared, api: ApiId, frame: &Chain) -> O
 }
 
 /// Sends an answer piece by piece, and lets go of each that the client has taken.
-async fn send(shared: &Rc<Shared>, api: ApiId, answer: Chain) -> bool {
+async fn send(shared: &Rc<Shared>, api: ApiKey, answer: Chain) -> bool {
     let env = shared.broker.shard.env();
     let Some(mut left) = shared.probe.rest_of(answer) else { return false };
     shared.usage.count_response(left.len(), shared.heard_ns.get());
-    if matches!(api, ApiId::Fetch | ApiId::ShareFetch) {
+    if matches!(api, ApiKey::Fetch | ApiKey::ShareFetch) {
         left = shared.begin_records(left, env.monotonic_ns());
     }
     while !left.is_empty() {

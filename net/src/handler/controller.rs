@@ -32,7 +32,7 @@ use super::{
 use crate::{
     security::{ListenerSecurity, PeerSecurity, audit, scram::stored_or_decoy},
     wire::{
-        ApiHeader, ApiId, Cursor, Decode, DecodeError, Encoder, ErrorCode, List, Message,
+        ApiKey, Cursor, Decode, DecodeError, Encoder, ErrorCode, List, Message, RequestHeader,
         api_versions::{ApiVersion, ApiVersionsResponse, Query},
         typed::{
             describe_cluster::{
@@ -46,11 +46,11 @@ use crate::{
 };
 
 const SERVED: &[ApiVersion] = &[
-    ApiVersion::of(ApiId::SaslHandshake.api()),
-    ApiVersion::of(ApiId::ApiVersions.api()),
-    ApiVersion::of(ApiId::SaslAuthenticate.api()),
-    ApiVersion::of(ApiId::DescribeQuorum.api()),
-    ApiVersion::of(ApiId::DescribeCluster.api()),
+    ApiVersion::of(ApiKey::SaslHandshake.api()),
+    ApiVersion::of(ApiKey::ApiVersions.api()),
+    ApiVersion::of(ApiKey::SaslAuthenticate.api()),
+    ApiVersion::of(ApiKey::DescribeQuorum.api()),
+    ApiVersion::of(ApiKey::DescribeCluster.api()),
 ];
 
 const DENIED: ErrorCode = ErrorCode::ClusterAuthorizationFailed;
@@ -112,7 +112,7 @@ impl ControllerState {
     }
 
     /// Checks an operation on the cluster. The error is the message of the response.
-    fn authorize(&self, peer: &Peer, key: ApiId, operation: Operation) -> Result<(), String> {
+    fn authorize(&self, peer: &Peer, key: ApiKey, operation: Operation) -> Result<(), String> {
         let (user, name) = (format!("User:{}", peer.user()), operation.name());
         if let Some(image) = self.current() {
             let decision = Guard::new(&image, peer, key).require(operation, Resource::CLUSTER);
@@ -152,33 +152,33 @@ impl Controller {
         frame: &Chain,
     ) -> Result<Option<Chain>, DecodeError> {
         let mut body = Cursor::new(frame);
-        let header = ApiHeader::parse(&mut body)?;
+        let header = RequestHeader::read(&mut body)?;
         let (key, version, cap_bytes) = (header.key, header.version, CONTROLLER_REQUEST_BYTES_MAX);
         let is_deleted = self.state.current().is_some_and(|it| peer.expire_if_deleted(&it));
         if is_deleted || !peer.admits(key, &self.env) {
             return Ok(None);
         }
         // A request decodes to many times its size. Only one with a token needs to be long.
-        if frame.len() > cap_bytes && key != ApiId::SaslAuthenticate {
+        if frame.len() > cap_bytes && key != ApiKey::SaslAuthenticate {
             let claimed = i32::try_from(frame.len()).unwrap_or(i32::MAX);
             return Err(DecodeError::FrameLength { claimed, cap_bytes });
         }
         Ok(match key {
-            ApiId::ApiVersions => self.api_versions(&header, &Query::read(body, version)?),
-            ApiId::SaslHandshake => {
+            ApiKey::ApiVersions => self.api_versions(&header, &Query::read(body, version)?),
+            ApiKey::SaslHandshake => {
                 let request = SaslHandshakeRequest::read(body, version)?;
                 self.encode(&header, &sasl::handshake(peer, version, &request))
             }
-            ApiId::SaslAuthenticate => {
+            ApiKey::SaslAuthenticate => {
                 let message = SaslAuthenticateRequest::read(body, version)?.auth_bytes.to_vec();
                 let step = self.sasl_step(peer, message).await;
                 self.encode(&header, &sasl::response_to(step))
             }
-            ApiId::DescribeCluster => {
+            ApiKey::DescribeCluster => {
                 let request = DescribeClusterRequest::read(body, version)?;
                 self.encode(&header, &self.describe_cluster(peer, version, &request))
             }
-            ApiId::DescribeQuorum => {
+            ApiKey::DescribeQuorum => {
                 let request = DescribeQuorumRequest::read(body, version)?;
                 self.encode(&header, &self.describe_quorum(peer, version, request))
             }
@@ -198,11 +198,11 @@ impl Controller {
         step.inspect(|_| image.iter().for_each(|it| peer.login.note_credential(it)))
     }
 
-    fn encode(&self, header: &ApiHeader<'_>, response: &impl Message) -> Option<Chain> {
+    fn encode(&self, header: &RequestHeader<'_>, response: &impl Message) -> Option<Chain> {
         self.encoder.borrow_mut().response(header.version, header.correlation_id, response).ok()
     }
 
-    fn api_versions(&self, header: &ApiHeader<'_>, query: &Query<'_>) -> Option<Chain> {
+    fn api_versions(&self, header: &RequestHeader<'_>, query: &Query<'_>) -> Option<Chain> {
         let image = self.state.current();
         let finalized = image.as_deref().map(api_versions::finalized).unwrap_or_default();
         let mut served = ApiVersionsResponse::served();
@@ -221,7 +221,7 @@ impl Controller {
         request: &DescribeClusterRequest,
     ) -> DescribeClusterResponse {
         let (state, key, own) =
-            (&self.state, ApiId::DescribeCluster, describe_cluster::CONTROLLERS);
+            (&self.state, ApiKey::DescribeCluster, describe_cluster::CONTROLLERS);
         // Kafka asks for this much on a controller, and for nothing on a broker.
         if let Err(message) = state.authorize(peer, key, Operation::Alter) {
             return describe_cluster::refused(DENIED, message);
@@ -256,7 +256,8 @@ impl Controller {
         request: DescribeQuorumRequest,
     ) -> DescribeQuorumResponse {
         let ControllerState { config, node, status, .. } = &*self.state;
-        if let Err(message) = self.state.authorize(peer, ApiId::DescribeQuorum, Operation::Describe)
+        if let Err(message) =
+            self.state.authorize(peer, ApiKey::DescribeQuorum, Operation::Describe)
         {
             let message = Some(message.into());
             return filled!(DescribeQuorumResponse {

@@ -34,7 +34,6 @@ pub use self::{
         produce_timeout::ProduceTimeout,
         producer_ids::ProducerIds,
         quota_charge::{QuotaCharge, Throttle},
-        semaphore::Semaphore,
     },
     table::ROWS,
 };
@@ -48,24 +47,18 @@ pub(crate) use self::{
         moved_peer::MovedPeer,
         response_budgets::{ReadSpeed, ResponseBudgets},
         schema_topic::{TopicFailure, TopicQueue, TopicRequest},
-        semaphore::Permit,
     },
     table::overlaps,
 };
-use crate::wire::{ApiHeader, ApiId, Cursor};
-
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::{Room, Toll, patience};
-
-pub use crate::released::tables::{HANDLERS, kind, row};
+use crate::wire::{ApiKey, Cursor, RequestHeader};
 
 /// The row of an API; `None` for one that is not served.
-pub(crate) fn row_of(key: ApiId) -> Option<&'static Row<ApiId>> {
+pub(crate) fn row_of(key: ApiKey) -> Option<&'static Row> {
     ROWS.iter().find(|row| row.api_key == key)
 }
 
 /// How requests of an API are run in the order of their connection.
-pub(crate) fn kind_of(key: ApiId) -> Kind {
+pub(crate) fn kind_of(key: ApiKey) -> Kind {
     row_of(key).map_or(Kind::Plain, |row| row.kind)
 }
 
@@ -79,9 +72,9 @@ pub async fn run(
     closed: &Signal,
 ) -> Option<Chain> {
     let mut body = Cursor::new(frame);
-    let header = ApiHeader::parse(&mut body).ok()?;
+    let header = RequestHeader::read(&mut body).ok()?;
     let row = row_of(header.key)?;
-    let quota = QuotaCharge::of_header(broker, peer, &header);
+    let quota = QuotaCharge::of(broker, peer, &header);
     let call =
         Call { broker, peer, header, body, permission: row.permission, closed, quota: &quota };
     let mut run: row::ResponseFuture<'_> = match row.api_key.is_mirror_request(call.header.version)

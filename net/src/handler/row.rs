@@ -2,15 +2,18 @@
 
 use std::{future::Future, pin::Pin};
 
-use millrace_engine::io::{
-    buf::{Chain, Pool},
-    race,
+use millrace_engine::{
+    io::{
+        buf::{Chain, Pool},
+        race,
+    },
+    shard::semaphore::Permit,
 };
 
 use super::{
     Broker, Peer, Permission,
     authorize::{self, Rule},
-    shared::{call::Call, semaphore::Permit, wide_responses::on_pool},
+    shared::{call::Call, wide_responses::on_pool},
 };
 use crate::limits;
 use crate::wire::{
@@ -64,9 +67,9 @@ const _: () = assert!(
 pub(super) type ResponseFuture<'a> = Pin<Box<dyn Future<Output = Option<Chain>> + 'a>>;
 
 /// One API.
-pub struct Row<K = ApiKey> {
+pub struct Row {
     /// Which API.
-    pub api_key: K,
+    pub api_key: ApiKey,
     /// How it takes its turn.
     pub kind: Kind,
     /// What it needs.

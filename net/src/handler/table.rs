@@ -17,13 +17,13 @@ use crate::wire::typed::{
 };
 use crate::{
     limits,
-    wire::{ApiId, typed::REQUEST_BODY_CAP_BYTES},
+    wire::{ApiKey, typed::REQUEST_BODY_CAP_BYTES},
 };
 
 macro_rules! typed_row {
     ($key:ident, $permission:expr, $effect:ident, $factor:literal, $handler:path) => {
         Row {
-            api_key: ApiId::$key,
+            api_key: ApiKey::$key,
             kind: Kind::Plain,
             permission: $permission,
             effect: Effect::$effect,
@@ -38,7 +38,7 @@ macro_rules! typed_row {
 macro_rules! offsets_row {
     ($key:ident, $permission:expr, $factor:literal, $handler:path) => {
         Row {
-            api_key: ApiId::$key,
+            api_key: ApiKey::$key,
             kind: Kind::Plain,
             permission: $permission,
             effect: Effect::Changes,
@@ -58,7 +58,7 @@ macro_rules! offsets_row {
 macro_rules! share_row {
     ($key:ident, $factor:literal, $request:ty) => {
         Row {
-            api_key: ApiId::$key,
+            api_key: ApiKey::$key,
             kind: Kind::Member,
             permission: To(Read, Group),
             effect: Effect::Changes,
@@ -76,7 +76,7 @@ macro_rules! share_row {
 macro_rules! mutating_row {
     ($key:ident, $permission:expr, $factor:literal, $handler:path) => {
         Row {
-            api_key: ApiId::$key,
+            api_key: ApiKey::$key,
             kind: Kind::Plain,
             permission: $permission,
             effect: Effect::Changes,
@@ -96,7 +96,7 @@ macro_rules! mutating_row {
 macro_rules! telemetry_row {
     ($key:ident, $handler:path) => {
         Row {
-            api_key: ApiId::$key,
+            api_key: ApiKey::$key,
             kind: Kind::Plain,
             permission: Authenticated,
             effect: Effect::Reads,
@@ -115,7 +115,7 @@ macro_rules! telemetry_row {
 macro_rules! waiting_row {
     ($key:ident, $permission:expr, $factor:literal, $ask:path, $handler:path) => {
         Row {
-            api_key: ApiId::$key,
+            api_key: ApiKey::$key,
             kind: Kind::Member,
             permission: $permission,
             // A member whose connection has ended asks again, or its session does.
@@ -135,9 +135,9 @@ const HEARTBEAT_FACTOR: usize = 65;
 const STREAMS_HEARTBEAT_FACTOR: usize = 69;
 
 /// Every API that is served.
-pub const ROWS: &[Row<ApiId>] = &[
+pub const ROWS: &[Row] = &[
     Row {
-        api_key: ApiId::Produce,
+        api_key: ApiKey::Produce,
         kind: Kind::Produce,
         permission: To(Write, Topic),
         effect: Effect::Changes,
@@ -146,7 +146,7 @@ pub const ROWS: &[Row<ApiId>] = &[
         run: |_| Box::pin(async { None }),
     },
     Row {
-        api_key: ApiId::Fetch,
+        api_key: ApiKey::Fetch,
         kind: Kind::Fetch,
         permission: To(Read, Topic),
         effect: Effect::Reads,
@@ -157,7 +157,7 @@ pub const ROWS: &[Row<ApiId>] = &[
     share_row!(ShareFetch, 35, ShareFetchRequest),
     share_row!(ShareAcknowledge, 35, ShareAcknowledgeRequest),
     Row {
-        api_key: ApiId::ApiVersions,
+        api_key: ApiKey::ApiVersions,
         kind: Kind::Plain,
         permission: Anyone,
         effect: Effect::Reads,
@@ -364,7 +364,7 @@ pub const ROWS: &[Row<ApiId>] = &[
         api::transactions::list_transactions
     ),
     Row {
-        api_key: ApiId::ConsumerGroupHeartbeat,
+        api_key: ApiKey::ConsumerGroupHeartbeat,
         kind: Kind::Plain,
         permission: To(Read, Group),
         effect: Effect::Changes,
@@ -400,7 +400,7 @@ pub const ROWS: &[Row<ApiId>] = &[
         api::describe_topic_partitions::describe_topic_partitions
     ),
     Row {
-        api_key: ApiId::ShareGroupHeartbeat,
+        api_key: ApiKey::ShareGroupHeartbeat,
         kind: Kind::Plain,
         permission: To(Read, Group),
         effect: Effect::Changes,
@@ -422,7 +422,7 @@ pub const ROWS: &[Row<ApiId>] = &[
     typed_row!(AddRaftVoter, To(Alter, Cluster), Changes, 52, api::voters::add_raft_voter),
     typed_row!(RemoveRaftVoter, To(Alter, Cluster), Changes, 2, api::voters::remove_raft_voter),
     Row {
-        api_key: ApiId::StreamsGroupHeartbeat,
+        api_key: ApiKey::StreamsGroupHeartbeat,
         kind: Kind::Plain,
         permission: To(Read, Group),
         effect: Effect::Changes,
@@ -464,22 +464,22 @@ pub const ROWS: &[Row<ApiId>] = &[
 
 /// Whether the next such request of a connection may start while this one waits for a coordinator's
 /// log. Its handler fires `RequestOrder::placed` when nothing can overtake it any more.
-pub(crate) fn overlaps(api: ApiId) -> bool {
+pub(crate) fn overlaps(api: ApiKey) -> bool {
     matches!(
         api,
-        ApiId::OffsetCommit
-            | ApiId::OffsetDelete
-            | ApiId::TxnOffsetCommit
-            | ApiId::Heartbeat
-            | ApiId::ConsumerGroupHeartbeat
-            | ApiId::ShareGroupHeartbeat
-            | ApiId::StreamsGroupHeartbeat
-            | ApiId::LeaveGroup
-            | ApiId::ShareAcknowledge
-            | ApiId::InitProducerId
-            | ApiId::AddPartitionsToTxn
-            | ApiId::AddOffsetsToTxn
-            | ApiId::EndTxn
+        ApiKey::OffsetCommit
+            | ApiKey::OffsetDelete
+            | ApiKey::TxnOffsetCommit
+            | ApiKey::Heartbeat
+            | ApiKey::ConsumerGroupHeartbeat
+            | ApiKey::ShareGroupHeartbeat
+            | ApiKey::StreamsGroupHeartbeat
+            | ApiKey::LeaveGroup
+            | ApiKey::ShareAcknowledge
+            | ApiKey::InitProducerId
+            | ApiKey::AddPartitionsToTxn
+            | ApiKey::AddOffsetsToTxn
+            | ApiKey::EndTxn
     )
 }
 
@@ -506,16 +506,16 @@ mod tests {
         };
         // Asking for a topic may make it, and a member needs no more to commit and to leave.
         let others = [
-            ApiId::Metadata,
-            ApiId::OffsetCommit,
-            ApiId::FindCoordinator,
-            ApiId::ShareFetch,
-            ApiId::ShareAcknowledge,
-            ApiId::LeaveGroup,
-            ApiId::StreamsGroupHeartbeat,
-            ApiId::ConsumerGroupHeartbeat,
-            ApiId::ShareGroupHeartbeat,
-            ApiId::AlterShareGroupOffsets,
+            ApiKey::Metadata,
+            ApiKey::OffsetCommit,
+            ApiKey::FindCoordinator,
+            ApiKey::ShareFetch,
+            ApiKey::ShareAcknowledge,
+            ApiKey::LeaveGroup,
+            ApiKey::StreamsGroupHeartbeat,
+            ApiKey::ConsumerGroupHeartbeat,
+            ApiKey::ShareGroupHeartbeat,
+            ApiKey::AlterShareGroupOffsets,
         ];
         for row in ROWS {
             let expected = if looks(row.permission) { Effect::Reads } else { Effect::Changes };

@@ -19,7 +19,7 @@ use crate::{
     limits::{CONSOLE_POINTS, QUANTILE_WINDOW, RATES_STALE_AFTER, SHARD_STUCK_AFTER},
     recorder::{Load, Report, ShardFeed, Traffic},
     telemetry::ClientSeries,
-    wire::{ApiId, SERVED_APIS},
+    wire::{ApiKey, SERVED_APIS},
 };
 
 /// What is known of one shard.
@@ -100,7 +100,7 @@ pub(super) struct Collector {
     /// The time of the last sample, with the Produce and fsync durations until then.
     sampled: (Instant, Distribution, Distribution),
     /// The durations of each API at the starts of the last two quantile windows, the older first.
-    windows: [HashMap<ApiId, Distribution>; 2],
+    windows: [HashMap<ApiKey, Distribution>; 2],
     window_began: Instant,
     pushed: ClientSeries,
 }
@@ -171,7 +171,7 @@ impl Collector {
     pub(super) fn sample(&mut self, time_ms: i64) {
         self.pushed.expire(Instant::now());
         let fsyncs = Distribution::of(self.disks().map(DiskMetrics::flush_durations));
-        let now = (Instant::now(), self.durations(ApiId::Produce), fsyncs);
+        let now = (Instant::now(), self.durations(ApiKey::Produce), fsyncs);
         let before = std::mem::replace(&mut self.sampled, now);
         let seconds = self.sampled.0.duration_since(before.0).as_secs_f64();
         for shard in &mut self.shards {
@@ -281,12 +281,12 @@ impl Collector {
     }
 
     /// The durations of all requests of `api`.
-    pub(super) fn durations(&self, api: ApiId) -> Distribution {
+    pub(super) fn durations(&self, api: ApiKey) -> Distribution {
         Distribution::of(self.shards.iter().map(|shard| shard.feed.counters.durations(api)))
     }
 
     /// The same for the last one to two quantile windows.
-    pub(super) fn recent_durations(&self, api: ApiId) -> Distribution {
+    pub(super) fn recent_durations(&self, api: ApiKey) -> Distribution {
         let all = self.durations(api);
         self.windows[0].get(&api).map(|earlier| all.since(earlier)).unwrap_or(all)
     }

@@ -14,7 +14,7 @@ use millrace_engine::types::{ShardId, Work};
 use crate::{
     limits::SHARD_LOAD_PERIOD_NS,
     wire::{
-        ApiId,
+        ApiKey,
         load::{ClientLoad, ShardLoad},
     },
 };
@@ -128,11 +128,11 @@ pub(crate) struct Seat {
 impl Seat {
     /// Most clients keep idle connections for bootstrapping and for coordinators. Counting those
     /// would put all records of clients that start one by one on every second or third shard.
-    pub(crate) fn note_request(&self, api: ApiId) {
+    pub(crate) fn note_request(&self, api: ApiKey) {
         match api {
             _ if self.has_records.get() => {}
-            ApiId::ApiVersions | ApiId::SaslHandshake | ApiId::SaslAuthenticate => {}
-            ApiId::Produce | ApiId::Fetch | ApiId::ShareFetch => {
+            ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => {}
+            ApiKey::Produce | ApiKey::Fetch | ApiKey::ShareFetch => {
                 self.has_records.set(true);
                 self.set_working(true);
             }

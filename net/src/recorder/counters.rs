@@ -2,7 +2,7 @@
 
 use millrace_engine::metrics::{Counter, Histogram};
 
-use crate::wire::{ApiId, ErrorCode, SERVED_APIS};
+use crate::wire::{ApiKey, ErrorCode, SERVED_APIS};
 
 /// Why a connection was turned away.
 #[derive(Clone, Copy, Debug)]
@@ -96,17 +96,17 @@ impl ShardCounters {
         }
     }
 
-    pub(crate) fn durations(&self, api: ApiId) -> &Histogram {
+    pub(crate) fn durations(&self, api: ApiKey) -> &Histogram {
         &self.durations[index_of(api)]
     }
 
-    pub(crate) fn errors(&self, api: ApiId, code: ErrorCode) -> &Counter {
+    pub(crate) fn errors(&self, api: ApiKey, code: ErrorCode) -> &Counter {
         // The codes ascend from -1 without a gap.
         &self.errors_of(api)[usize::from((code.code() + 1).unsigned_abs())]
     }
 
     /// The error counts of `api`, in the order of [`ErrorCode::ALL`].
-    pub(crate) fn errors_of(&self, api: ApiId) -> &[Counter] {
+    pub(crate) fn errors_of(&self, api: ApiKey) -> &[Counter] {
         &self.errors[index_of(api) * ErrorCode::ALL.len()..][..ErrorCode::ALL.len()]
     }
 
@@ -155,6 +155,6 @@ impl ShardCounters {
     }
 }
 
-fn index_of(api: ApiId) -> usize {
+fn index_of(api: ApiKey) -> usize {
     SERVED_APIS.partition_point(|row| row.key < api)
 }

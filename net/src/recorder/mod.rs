@@ -33,7 +33,7 @@ pub(crate) use self::{
 use crate::{
     limits::REFUSAL_LINES_MAX,
     telemetry::{ClientSeries, Push, Sender},
-    wire::{ApiId, ErrorCode},
+    wire::{ApiKey, ErrorCode},
 };
 
 /// One shard's recorder. The default one only logs refused connections.
@@ -85,12 +85,12 @@ impl Recorder {
     }
 
     /// The response to a request that arrived at `received_ns` has been sent.
-    pub(crate) fn answered(&self, api: ApiId, received_ns: u64, clock: &impl Clock) {
+    pub(crate) fn answered(&self, api: ApiKey, received_ns: u64, clock: &impl Clock) {
         self.count(|it| it.durations(api).record(clock.monotonic_ns().saturating_sub(received_ns)));
     }
 
     /// A response has this code. NONE is not counted.
-    pub(crate) fn error(&self, api: ApiId, code: ErrorCode) {
+    pub(crate) fn error(&self, api: ApiKey, code: ErrorCode) {
         if !code.is_none() {
             self.count(|it| it.errors(api, code).add(1));
         }

@@ -13,25 +13,25 @@ use super::{
     sasl::{Identity, Mechanism, Rejection, ServerExchange},
     scram::UsedCredential,
 };
-use crate::wire::ApiId;
+use crate::wire::ApiKey;
 
 /// All that a node may send after it has logged in to measure consumer lag, or for the console.
-const LAG_APIS: [ApiId; 15] = [
-    ApiId::ApiVersions,
-    ApiId::ConsumerGroupDescribe,
-    ApiId::DescribeGroups,
-    ApiId::DescribeLogDirs,
-    ApiId::DescribeShareGroupOffsets,
-    ApiId::DescribeTransactions,
-    ApiId::Fetch,
-    ApiId::FindCoordinator,
-    ApiId::ListGroups,
-    ApiId::ListOffsets,
-    ApiId::ListTransactions,
-    ApiId::Metadata,
-    ApiId::OffsetFetch,
-    ApiId::ShareGroupDescribe,
-    ApiId::StreamsGroupDescribe,
+const LAG_APIS: [ApiKey; 15] = [
+    ApiKey::ApiVersions,
+    ApiKey::ConsumerGroupDescribe,
+    ApiKey::DescribeGroups,
+    ApiKey::DescribeLogDirs,
+    ApiKey::DescribeShareGroupOffsets,
+    ApiKey::DescribeTransactions,
+    ApiKey::Fetch,
+    ApiKey::FindCoordinator,
+    ApiKey::ListGroups,
+    ApiKey::ListOffsets,
+    ApiKey::ListTransactions,
+    ApiKey::Metadata,
+    ApiKey::OffsetFetch,
+    ApiKey::ShareGroupDescribe,
+    ApiKey::StreamsGroupDescribe,
 ];
 
 /// The default is that of a plaintext listener.
@@ -127,12 +127,12 @@ impl Login {
     }
 
     /// Whether the client may send this request. If not, its connection must be closed.
-    pub(crate) fn admit(&self, api: ApiId, clock: &impl Clock) -> Result<(), &'static str> {
+    pub(crate) fn admit(&self, api: ApiKey, clock: &impl Clock) -> Result<(), &'static str> {
         match (self.stage.get(), api) {
             (Stage::Open, _)
-            | (Stage::AwaitsHandshake, ApiId::ApiVersions)
-            | (Stage::AwaitsHandshake | Stage::Authenticated { .. }, ApiId::SaslHandshake)
-            | (Stage::AwaitsAuthenticate, ApiId::SaslAuthenticate) => Ok(()),
+            | (Stage::AwaitsHandshake, ApiKey::ApiVersions)
+            | (Stage::AwaitsHandshake | Stage::Authenticated { .. }, ApiKey::SaslHandshake)
+            | (Stage::AwaitsAuthenticate, ApiKey::SaslAuthenticate) => Ok(()),
             (Stage::Authenticated { .. }, _)
                 if self.mechanism.get() == Some(&Mechanism::Lag) && !LAG_APIS.contains(&api) =>
             {

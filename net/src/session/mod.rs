@@ -33,9 +33,6 @@ use crate::{
     },
 };
 
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::Turn;
-
 /// Whose a session is, for as long as it lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reader {

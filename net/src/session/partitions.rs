@@ -219,15 +219,10 @@ impl Partitions {
         }
     }
 
-    /// Leaves in `answers`, one for each partition in the order of their turn, what their reader
-    /// does not know yet. Those with records give their turn to the others, so that none starves
-    /// behind one that fills every answer.
-    pub fn choose_news(&mut self, answers: &mut Answers<'_>) {
-        self.choose_news_among(&self.in_turn(), answers);
-    }
-
-    /// As [`Partitions::choose_news`], where only the partitions with these numbers can have any.
-    pub(crate) fn choose_news_among(&mut self, numbers: &[u32], answers: &mut Answers<'_>) {
+    /// Leaves in `answers` what their reader does not know yet. There is one for each of the
+    /// partitions with these `numbers`, in the order of their turn. Those with records give their
+    /// turn to the others, so that none starves behind one that fills every answer.
+    pub(crate) fn choose_news(&mut self, numbers: &[u32], answers: &mut Answers<'_>) {
         assert_eq!(answers.len(), numbers.len(), "each partition has its answer");
         self.news.clear();
         self.served.clear();
@@ -248,7 +243,7 @@ impl Partitions {
         });
     }
 
-    /// The topics of what [`Partitions::choose_news`] left, in its order.
+    /// The topics of what `choose_news` left, in its order.
     #[must_use]
     pub fn topics_of_news(&self) -> SmallVec<[Topic<'_>; 1]> {
         let mut topics = SmallVec::<[Topic<'_>; 1]>::new();

@@ -142,7 +142,8 @@ fn news(
     let turn = turn(sessions, id, epoch, 0).expect("its turn");
     let mut partitions = turn.partitions().expect("nobody came");
     let mut answers: Answers<'_> = answers.iter().cloned().collect();
-    partitions.choose_news(&mut answers);
+    let numbers = partitions.in_turn();
+    partitions.choose_news(&numbers, &mut answers);
     let counted: usize = partitions.topics_of_news().iter().map(|topic| topic.partitions).sum();
     assert_eq!(counted, answers.len());
     answers.iter().map(|data| data.index).collect()
@@ -283,7 +284,8 @@ fn tell(random: &mut Random, model: &mut Model, partitions: &mut Partitions) {
     let expected: Vec<_> =
         expected.map(|((topic, asked, _), _)| (topic.clone(), asked.index)).collect();
     let mut answers = all.clone();
-    partitions.choose_news(&mut answers);
+    let numbers = partitions.in_turn();
+    partitions.choose_news(&numbers, &mut answers);
     let topics = partitions.topics_of_news();
     let names = topics.iter().flat_map(|topic| vec![topic.name.to_string(); topic.partitions]);
     let found: Vec<_> = names.zip(answers.iter().map(|data| data.index)).collect();

@@ -27,7 +27,7 @@ pub use self::durable::{DurableOptions, WriteMode, run_durable};
 use crate::{
     limits::{SINK_BUDGET_BYTES, SINK_DESCRIBED_PARTITIONS, SINK_PARTITIONS, SINK_READ_BYTES},
     wire::{
-        ApiHeader, ApiId, Cursor, Decode, Encoder, ErrorCode, Grouped, Item, List, Topic,
+        ApiKey, Cursor, Decode, Encoder, ErrorCode, Grouped, Item, List, RequestHeader, Topic,
         api_versions::{ApiVersion, ApiVersionsResponse, Query},
         fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData},
         frame::request_length,
@@ -53,19 +53,16 @@ use crate::{
     },
 };
 
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::Conduct;
-
 /// Versions from before topics had ids.
 const OFFERED: [ApiVersion; 8] = [
-    offer(ApiId::Produce, 0, 9),
-    offer(ApiId::Fetch, 4, 12),
-    offer(ApiId::ListOffsets, 1, 6),
-    offer(ApiId::Metadata, 0, 9),
-    offer(ApiId::ApiVersions, 0, 4),
-    offer(ApiId::InitProducerId, 0, 4),
-    offer(ApiId::DescribeConfigs, 1, 4),
-    offer(ApiId::DescribeCluster, 0, 1),
+    offer(ApiKey::Produce, 0, 9),
+    offer(ApiKey::Fetch, 4, 12),
+    offer(ApiKey::ListOffsets, 1, 6),
+    offer(ApiKey::Metadata, 0, 9),
+    offer(ApiKey::ApiVersions, 0, 4),
+    offer(ApiKey::InitProducerId, 0, 4),
+    offer(ApiKey::DescribeConfigs, 1, 4),
+    offer(ApiKey::DescribeCluster, 0, 1),
 ];
 
 /// The timestamp with which ListOffsets asks for the end of a log.
@@ -77,7 +74,7 @@ const TOPIC_RESOURCE: i8 = 2;
 /// Gets each produced batch, and returns `None` to close the connection.
 type Store<'s> = &'s mut dyn FnMut(&Chain) -> Option<()>;
 
-const fn offer(key: ApiId, min_version: i16, max_version: i16) -> ApiVersion {
+const fn offer(key: ApiKey, min_version: i16, max_version: i16) -> ApiVersion {
     ApiVersion { api_key: key.code(), min_version, max_version }
 }
 
@@ -156,10 +153,10 @@ impl Sink {
 
     fn answer(&self, frame: &Chain, out: &mut Encoder, store: Store<'_>) -> Option<Chain> {
         let mut body = Cursor::new(frame);
-        let ApiHeader { key, version, correlation_id: id, .. } =
-            ApiHeader::parse(&mut body).ok()?;
+        let RequestHeader { key, version, correlation_id: id, .. } =
+            RequestHeader::read(&mut body).ok()?;
         let answer = match key {
-            ApiId::ApiVersions => match Query::read(body, version).ok()? {
+            ApiKey::ApiVersions => match Query::read(body, version).ok()? {
                 Query::UnsupportedVersion => {
                     out.response(0, id, &ApiVersionsResponse::unsupported())
                 }
@@ -168,22 +165,22 @@ impl Sink {
                     out.response(version, id, &ApiVersionsResponse { api_keys, ..rest })
                 }
             },
-            ApiId::Metadata => {
+            ApiKey::Metadata => {
                 out.response(version, id, &self.describe(Decode::read(body, version).ok()?)?)
             }
-            ApiId::DescribeCluster => out.response(version, id, &self.cluster()),
-            ApiId::DescribeConfigs => {
+            ApiKey::DescribeCluster => out.response(version, id, &self.cluster()),
+            ApiKey::DescribeConfigs => {
                 out.response(version, id, &self.configs(Decode::read(body, version).ok()?))
             }
-            ApiId::ListOffsets => {
+            ApiKey::ListOffsets => {
                 out.response(version, id, &self.offsets(Decode::read(body, version).ok()?)?)
             }
-            ApiId::InitProducerId => {
+            ApiKey::InitProducerId => {
                 let mut response = InitProducerIdResponse::default();
                 response.producer_id = 1;
                 out.response(version, id, &response)
             }
-            ApiId::Produce => {
+            ApiKey::Produce => {
                 let request = ProduceRequest::read(body, version).ok()?;
                 let (topics, batches) = apart(request.topics.iter());
                 batches.iter().try_for_each(|batch| store(&batch.records))?;
@@ -193,7 +190,7 @@ impl Sink {
                 }
                 out.response(version, id, &ProduceResponse { topics, ..Default::default() })
             }
-            ApiId::Fetch => {
+            ApiKey::Fetch => {
                 let request = FetchRequest::read(body, version).ok()?;
                 let (topics, wanted) = apart(request.topics.iter());
                 let partitions = &self.fetch(&wanted, request.max_wait_ms)?;

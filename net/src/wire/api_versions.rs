@@ -6,8 +6,8 @@
 use std::borrow::Cow;
 
 use super::{
-    Api, ApiId, Cursor, Decode, DecodeError, Element, ErrorCode, Field, List, Message, Request,
-    SERVED_APIS, Sink, message_api,
+    Api, ApiKey, Cursor, Decode, DecodeError, Element, ErrorCode, Field, List, Message, Request,
+    SERVED_APIS, Sink,
 };
 
 const THROTTLE_SINCE: i16 = 1;
@@ -30,7 +30,7 @@ pub enum Query<'a> {
 impl<'a> Query<'a> {
     /// Reads the body of a request of any version, also one that nobody knows yet.
     pub fn read(cursor: Cursor<'a>, version: i16) -> Result<Self, DecodeError> {
-        if !ApiId::ApiVersions.serves(version) {
+        if !ApiKey::ApiVersions.serves(version) {
             return Ok(Self::UnsupportedVersion);
         }
         let request = ApiVersionsRequest::read(cursor, version)?;
@@ -79,7 +79,7 @@ fn is_valid_software(text: &str) -> bool {
 }
 
 impl Message for ApiVersionsRequest<'_> {
-    message_api!(ApiVersions);
+    const API: ApiKey = ApiKey::ApiVersions;
 
     fn write<S: Sink>(&self, out: &mut S, version: i16) {
         if version >= FLEXIBLE_SINCE {
@@ -138,7 +138,7 @@ impl<'a> ApiVersionsResponse<'a> {
     /// The answer to a version above ours, to be written in version 0.
     #[must_use]
     pub fn unsupported() -> Self {
-        let api_keys = List::Values(const { &[ApiVersion::of(ApiId::ApiVersions.api())] });
+        let api_keys = List::Values(const { &[ApiVersion::of(ApiKey::ApiVersions.api())] });
         Self { api_keys, ..Self::refused(ErrorCode::UnsupportedVersion) }
     }
 
@@ -204,7 +204,7 @@ impl<'a> Decode<'a> for ApiVersionsResponse<'a> {
 }
 
 impl Message for ApiVersionsResponse<'_> {
-    message_api!(ApiVersions);
+    const API: ApiKey = ApiKey::ApiVersions;
 
     fn write<S: Sink>(&self, out: &mut S, version: i16) {
         out.i16(self.error_code.code());
@@ -239,7 +239,7 @@ pub struct ApiVersion {
 }
 
 impl ApiVersion {
-    pub(crate) const fn of(api: Api<ApiId>) -> Self {
+    pub(crate) const fn of(api: Api) -> Self {
         Self { api_key: api.key.code(), min_version: api.min, max_version: api.max }
     }
 }

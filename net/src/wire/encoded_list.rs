@@ -4,7 +4,7 @@
 use millrace_engine::io::buf::{Chain, Slice};
 
 use super::{
-    ApiId, ApiKey, EncodeError, ErrorCode, ErrorCodes, Message, Sink,
+    ApiKey, EncodeError, ErrorCode, ErrorCodes, Message, Sink,
     typed::{Encodable, TaggedFields, Throttled, Unencoded, to_bytes},
 };
 
@@ -53,8 +53,7 @@ impl<R> EncodedList<R> {
 }
 
 impl<R: Message + Encodable> Message for EncodedList<R> {
-    const KEY: ApiKey = R::KEY;
-    const API: ApiId = R::API;
+    const API: ApiKey = R::API;
 
     fn write<S: Sink>(&self, out: &mut S, version: i16) {
         assert_eq!(version, self.version, "the entries have the version of their response");

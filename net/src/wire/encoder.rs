@@ -14,7 +14,7 @@ use millrace_engine::{
     types::TopicId,
 };
 
-use super::{ApiHeader, EncodeError, Field, Message, Request};
+use super::{EncodeError, Field, Message, Request, RequestHeader};
 
 /// Bytes of the length in front of every frame.
 const LENGTH_BYTES: usize = 4;
@@ -220,9 +220,9 @@ impl Encoder {
     }
 
     /// A whole request frame with its length in front, as a client sends it.
-    pub fn request_with<R: Request>(
+    pub fn request<R: Request>(
         &mut self,
-        header: &ApiHeader<'_>,
+        header: &RequestHeader<'_>,
         body: &R,
     ) -> Result<Chain, EncodeError> {
         assert_eq!(header.key, R::API, "the header names the body's API");
@@ -350,7 +350,7 @@ trait Frame {
 }
 
 struct RequestFrame<'a, R> {
-    header: &'a ApiHeader<'a>,
+    header: &'a RequestHeader<'a>,
     body: &'a R,
 }
 

@@ -7,13 +7,13 @@
 
 use std::borrow::Cow;
 
-use super::{ApiId, ApiKey, Cursor, DecodeError, Sink};
+use super::{ApiKey, Cursor, DecodeError, Sink};
 
 /// The header of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RequestHeader<'a, K = ApiKey> {
+pub struct RequestHeader<'a> {
     /// The API.
-    pub key: K,
+    pub key: ApiKey,
     /// The version of request and response.
     pub version: i16,
     /// Comes back in the response.
@@ -22,21 +22,18 @@ pub struct RequestHeader<'a, K = ApiKey> {
     pub client_id: Option<Cow<'a, str>>,
 }
 
-/// The header of a request of any API that is served.
-pub type ApiHeader<'a> = RequestHeader<'a, ApiId>;
-
-impl<'a> ApiHeader<'a> {
+impl<'a> RequestHeader<'a> {
     /// Reads a header and leaves the cursor at the body, set to the encoding of its version.
     ///
     /// Refuses APIs and versions that are not served. ApiVersions passes with any version: see
     /// [`super::api_versions::Query`].
-    pub fn parse(cursor: &mut Cursor<'a>) -> Result<Self, DecodeError> {
+    pub fn read(cursor: &mut Cursor<'a>) -> Result<Self, DecodeError> {
         let raw_key = cursor.i16()?;
         let version = cursor.i16()?;
         let correlation_id = cursor.i32()?;
-        let key = ApiId::from_i16(raw_key).ok_or(DecodeError::UnknownApi(raw_key))?;
-        if !key.serves(version) && key != ApiId::ApiVersions && !key.is_mirror_request(version) {
-            return Err(DecodeError::unsupported_version(key, version));
+        let key = ApiKey::from_i16(raw_key).ok_or(DecodeError::UnknownApi(raw_key))?;
+        if !key.serves(version) && key != ApiKey::ApiVersions && !key.is_mirror_request(version) {
+            return Err(DecodeError::UnsupportedVersion(key, version));
         }
         cursor.set_flexible(false);
         let client_id = cursor.nullable_string()?;
@@ -58,9 +55,9 @@ impl<'a> ApiHeader<'a> {
 
 /// Reads the header of a response to `key` in `version`: returns the correlation id and leaves the
 /// cursor at the body, set to the encoding of its version.
-pub(crate) fn read_response_header(
+pub fn read_response_header(
     cursor: &mut Cursor<'_>,
-    key: ApiId,
+    key: ApiKey,
     version: i16,
 ) -> Result<i32, DecodeError> {
     let correlation_id = cursor.i32()?;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use millrace_engine::{io::buf::Chain, limits::EVENT_TEXT_CHARS};
 
-use super::{ApiHeader, ApiId, DecodeError, versions::PRODUCE_SERVED_FROM};
+use super::{ApiKey, DecodeError, RequestHeader, versions::PRODUCE_SERVED_FROM};
 
 /// A request that cannot be served, with as much of its header as can be read.
 pub(crate) struct InvalidRequest {
@@ -39,7 +39,7 @@ impl InvalidRequest {
         Self::of_front(&frame.sub(0..frame.len().min(Self::FRONT_BYTES)).to_vec(), error)
     }
 
-    pub(crate) fn of_header(header: &ApiHeader<'_>, error: DecodeError) -> Self {
+    pub(crate) fn of_header(header: &RequestHeader<'_>, error: DecodeError) -> Self {
         let id = header.client_id.as_deref().unwrap_or_default();
         let client_id = id.chars().take(EVENT_TEXT_CHARS).collect();
         let header = Header { key: header.key.code(), version: header.version, client_id };
@@ -55,7 +55,7 @@ impl fmt::Display for Header {
             // The quotes and escapes keep the ID from forging a line.
             false => write!(out, "client {client_id:?}")?,
         }
-        match ApiId::from_i16(*key) {
+        match ApiKey::from_i16(*key) {
             Some(api) => write!(out, " sent {api:?} version {version}"),
             None => write!(out, " sent API key {key} version {version}"),
         }
@@ -65,7 +65,7 @@ impl fmt::Display for Header {
 impl fmt::Display for InvalidRequest {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let header = self.header.as_ref();
-        let is_kafka = header.is_some_and(|it| ApiId::from_i16(it.key).is_some());
+        let is_kafka = header.is_some_and(|it| ApiKey::from_i16(it.key).is_some());
         match (header, self.error) {
             (_, DecodeError::FrameLength { claimed, .. }) if is_tls(claimed) => out.write_str(
                 "it began a TLS handshake, but the listener has no TLS; check the client's \
@@ -79,7 +79,7 @@ impl fmt::Display for InvalidRequest {
                 if is_kafka && usize::try_from(claimed).is_ok_and(|it| it > cap_bytes) =>
             {
                 write!(out, "{header} with {claimed} bytes, and the limit is {cap_bytes}")?;
-                match header.key == ApiId::Produce.code() {
+                match header.key == ApiKey::Produce.code() {
                     true => out.write_str(" (socket.request.max.bytes)"),
                     false => Ok(()),
                 }
@@ -93,8 +93,7 @@ impl fmt::Display for InvalidRequest {
                 write!(out, "{header}, which this listener does not support")
             }
             (Some(header), DecodeError::UnsupportedVersion(key, version)) => {
-                let key = key.id();
-                let min = if key == ApiId::Produce { PRODUCE_SERVED_FROM } else { key.api().min };
+                let min = if key == ApiKey::Produce { PRODUCE_SERVED_FROM } else { key.api().min };
                 let advice = if version < min { "; upgrade the client" } else { "" };
                 write!(
                     out,

@@ -2,27 +2,15 @@
 
 use millrace_engine::io::buf::Chain;
 
-use super::{ApiId, ApiKey, Cursor, DecodeError, Sink, header::read_response_header};
+use super::{ApiKey, Cursor, DecodeError, Sink, header::read_response_header};
 
 /// A message body that can be written, a request's or a response's.
 pub trait Message {
-    /// The API it belongs to. Using it does not compile for an API that is newer than [`ApiKey`].
-    const KEY: ApiKey;
-    /// The API it belongs to, for every message.
-    const API: ApiId = Self::KEY.id();
+    /// The API it belongs to.
+    const API: ApiKey;
     /// Writes the body in `version`.
     fn write<S: Sink>(&self, out: &mut S, version: i16);
 }
-
-/// Defines both constants of a [`Message`] from a variant of [`ApiId`].
-macro_rules! message_api {
-    ($name:ident) => {
-        const API: $crate::wire::ApiId = $crate::wire::ApiId::$name;
-        const KEY: $crate::wire::ApiKey =
-            <Self as $crate::wire::Message>::API.key().expect("use Message::API for this API");
-    };
-}
-pub(crate) use message_api;
 
 /// A message body that can be read. What it borrows lives as long as the received frame.
 pub trait Decode<'a>: Message + Sized {

@@ -51,19 +51,11 @@ pub use error::{DecodeError, EncodeError};
 pub use error_code::ErrorCode;
 pub use error_fields::ErrorCodes;
 pub use grouped::{Grouped, Item, Items, Topic};
-pub(crate) use header::read_response_header;
-pub use header::{ApiHeader, RequestHeader};
+pub use header::{RequestHeader, read_response_header};
 pub(crate) use invalid::InvalidRequest;
 pub use list::{Element, Field, List};
-pub(crate) use message::message_api;
 pub use message::{Decode, Message, Request};
-pub use versions::{Api, ApiId, SERVED_APIS};
-
-pub use crate::released::api_key::{ApiKey, response_correlation_id};
-pub use crate::released::tables::API_TABLE;
-
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::entrances;
+pub use versions::{Api, ApiKey, SERVED_APIS};
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -5,9 +5,7 @@ use std::{collections::BTreeMap, ops::Range};
 
 use millrace_engine::{io::buf::Chain, types::TopicPartition};
 
-use super::{
-    ErrorCode, Field, LeaderIdAndEpoch, List, Message, NodeEndpoint, Sink, message::message_api,
-};
+use super::{ApiKey, ErrorCode, Field, LeaderIdAndEpoch, List, Message, NodeEndpoint, Sink};
 
 /// From this version on, a ShareAcknowledge response has the lock duration (KIP-1222).
 const RENEW_SINCE: i16 = 2;
@@ -112,7 +110,7 @@ impl ShareResponse<'_> {
 pub(crate) struct ShareFetchResponse<'a>(pub(crate) ShareResponse<'a>);
 
 impl Message for ShareFetchResponse<'_> {
-    message_api!(ShareFetch);
+    const API: ApiKey = ApiKey::ShareFetch;
 
     fn write<S: Sink>(&self, out: &mut S, version: i16) {
         self.0.write(out, version, 1, PartitionResult::write_fetched);
@@ -122,7 +120,7 @@ impl Message for ShareFetchResponse<'_> {
 pub(crate) struct ShareAcknowledgeResponse<'a>(pub(crate) ShareResponse<'a>);
 
 impl Message for ShareAcknowledgeResponse<'_> {
-    message_api!(ShareAcknowledge);
+    const API: ApiKey = ApiKey::ShareAcknowledge;
 
     fn write<S: Sink>(&self, out: &mut S, version: i16) {
         self.0.write(out, version, RENEW_SINCE, PartitionResult::write_acknowledged);

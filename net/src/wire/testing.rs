@@ -6,7 +6,7 @@
 use millrace_engine::io::buf::Chain;
 
 use super::{
-    ApiHeader, ApiId, ApiKey, Cursor, Decode, DecodeError, EncodeError, Encoder, Message, Request,
+    ApiKey, Cursor, Decode, DecodeError, EncodeError, Encoder, Message, Request, RequestHeader,
     api_versions::ApiVersionsRequest,
     fetch::FetchRequest,
     produce::ProduceRequest,
@@ -60,8 +60,6 @@ use super::{
     },
 };
 
-pub use crate::released::tables::ENTRANCES;
-
 /// What became of a frame.
 #[derive(Debug)]
 pub enum Outcome {
@@ -87,9 +85,9 @@ impl From<EncodeError> for Outcome {
 
 /// One kind of frame, and how to read and rewrite it.
 #[derive(Clone, Copy, Debug)]
-pub struct Entrance<K = ApiKey> {
+pub struct Entrance {
     /// The API.
-    pub key: K,
+    pub key: ApiKey,
     /// Whether it takes requests, as a broker does, or responses, as a client does.
     pub is_request: bool,
     /// Reads a frame and writes it again. Requests name their version in the frame; for responses
@@ -100,13 +98,13 @@ pub struct Entrance<K = ApiKey> {
 macro_rules! entrances {
     ($($request:ident,)*) => {
         /// The entrances of all APIs.
-        pub const ALL_ENTRANCES: &[Entrance<ApiId>] = &[$(
+        pub const ENTRANCES: &[Entrance] = &[$(
             Entrance { key: $request::API, is_request: true, pass: |encoder, frame, _| {
                 outcome(|| {
                     let mut cursor = Cursor::new(frame);
                     let header = served_header(&mut cursor, $request::API)?;
                     let body = $request::read(cursor, header.version)?;
-                    Ok(encoder.request_with(&header, &body)?)
+                    Ok(encoder.request(&header, &body)?)
                 })
             } },
             Entrance { key: $request::API, is_request: false, pass: |encoder, frame, version| {
@@ -202,10 +200,13 @@ fn outcome(pass: impl FnOnce() -> Result<Chain, Outcome>) -> Outcome {
 }
 
 /// The header of a request to `key` that is served.
-fn served_header<'a>(cursor: &mut Cursor<'a>, key: ApiId) -> Result<ApiHeader<'a>, DecodeError> {
-    let header = ApiHeader::parse(cursor)?;
+fn served_header<'a>(
+    cursor: &mut Cursor<'a>,
+    key: ApiKey,
+) -> Result<RequestHeader<'a>, DecodeError> {
+    let header = RequestHeader::read(cursor)?;
     if header.key != key || !key.serves(header.version) {
-        return Err(DecodeError::unsupported_version(header.key, header.version));
+        return Err(DecodeError::UnsupportedVersion(header.key, header.version));
     }
     Ok(header)
 }

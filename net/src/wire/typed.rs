@@ -24,8 +24,7 @@ pub(crate) use kafka_wire_core::{TaggedField, TaggedFields};
 use millrace_engine::types::TopicId;
 
 use super::{
-    ApiId, Cursor, Decode, DecodeError, EncodeError, Message, Request, Sink, cursor::TAGS_CAP,
-    message_api,
+    ApiKey, Cursor, Decode, DecodeError, EncodeError, Message, Request, Sink, cursor::TAGS_CAP,
 };
 
 /// Longest request body off the hot path, in bytes: some 10,000 topics with long names. JoinGroup
@@ -73,11 +72,11 @@ pub trait Decoded {
 
 /// Whether requests of `api` may be as long as a group's record. They have no nested arrays, so
 /// the limit on the elements of one array bounds their decoded size.
-pub(crate) fn carries_group_metadata(api: ApiId) -> bool {
-    matches!(api, ApiId::JoinGroup | ApiId::SyncGroup)
+pub(crate) fn carries_group_metadata(api: ApiKey) -> bool {
+    matches!(api, ApiKey::JoinGroup | ApiKey::SyncGroup)
 }
 
-fn request_limits(api: ApiId) -> DecodeLimits {
+fn request_limits(api: ApiKey) -> DecodeLimits {
     let mut limits = response_limits();
     if !carries_group_metadata(api) {
         limits.max_frame_bytes = REQUEST_BODY_CAP_BYTES;
@@ -107,14 +106,14 @@ fn allow_null_metrics(push: &mut [u8]) {
 
 fn decoder(
     mut cursor: Cursor<'_>,
-    api: ApiId,
+    api: ApiKey,
     limits: DecodeLimits,
 ) -> Result<Decoder, DecodeError> {
     if cursor.remaining() > limits.max_frame_bytes {
         return Err(DecodeError::Length);
     }
     let mut body = cursor.gather()?;
-    if api == ApiId::PushTelemetry {
+    if api == ApiKey::PushTelemetry {
         allow_null_metrics(&mut body);
     }
     Decoder::new(Bytes::from(body), limits).map_err(decode_error)
@@ -248,7 +247,7 @@ macro_rules! typed_apis {
             }
 
             impl Message for $module::$request {
-                message_api!($key);
+                const API: ApiKey = ApiKey::$key;
 
                 fn write<S: Sink>(&self, out: &mut S, version: i16) {
                     write(self, out, version);
@@ -257,7 +256,7 @@ macro_rules! typed_apis {
 
             impl Decode<'_> for $module::$request {
                 fn read(cursor: Cursor<'_>, version: i16) -> Result<Self, DecodeError> {
-                    read(cursor, version, request_limits(ApiId::$key)).map(|(request, _)| request)
+                    read(cursor, version, request_limits(ApiKey::$key)).map(|(request, _)| request)
                 }
             }
 
@@ -280,7 +279,7 @@ macro_rules! typed_apis {
             }
 
             impl Message for $module::$response {
-                message_api!($key);
+                const API: ApiKey = ApiKey::$key;
 
                 fn write<S: Sink>(&self, out: &mut S, version: i16) {
                     write(self, out, version);

@@ -5,13 +5,11 @@
 //! (KAFKA-18659: older librdkafka stops compressing otherwise), and ApiVersions answers any
 //! version.
 
-use super::ApiKey;
-
 /// One API of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Api<K = ApiKey> {
+pub struct Api {
     /// The API.
-    pub key: K,
+    pub key: ApiKey,
     /// Lowest version advertised.
     pub min: i16,
     /// Highest version advertised and served.
@@ -28,16 +26,16 @@ macro_rules! api_table {
         #[non_exhaustive]
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
-        pub enum ApiId {
+        pub enum ApiKey {
             $(#[doc = concat!("Kafka's `", stringify!($name), "`.")] $name = $code,)*
         }
 
-        /// The versions of every [`ApiId`], by ascending key.
-        pub const SERVED_APIS: &[Api<ApiId>] = &{
-            let mut rows = [$(ApiId::$name.api(),)*];
+        /// The versions of every [`ApiKey`], by ascending key.
+        pub const SERVED_APIS: &[Api] = &{
+            let mut rows = [$(ApiKey::$name.api(),)*];
             let (mut row, mut code) = (0, 0);
             while row < rows.len() {
-                if let Some(key) = ApiId::from_i16(code) {
+                if let Some(key) = ApiKey::from_i16(code) {
                     rows[row] = key.api();
                     row += 1;
                 }
@@ -46,7 +44,7 @@ macro_rules! api_table {
             rows
         };
 
-        impl ApiId {
+        impl ApiKey {
             /// The API with this number on the wire.
             #[must_use]
             pub const fn from_i16(code: i16) -> Option<Self> {
@@ -58,7 +56,7 @@ macro_rules! api_table {
 
             /// Its versions.
             #[must_use]
-            pub const fn api(self) -> Api<Self> {
+            pub const fn api(self) -> Api {
                 match self {
                     $(Self::$name => {
                         Api { key: self, min: $min, max: $max, flexible_from: $flexible }
@@ -179,7 +177,7 @@ pub const PRODUCE_SERVED_FROM: i16 = 3;
 /// The version that marks a request of [`super::mirror`]. It is not advertised.
 pub const MIRROR_VERSION: i16 = 10_000;
 
-impl ApiId {
+impl ApiKey {
     /// Whether this key and version are those of a request of [`super::mirror`].
     pub(crate) const fn is_mirror_request(self, version: i16) -> bool {
         version == MIRROR_VERSION
@@ -193,13 +191,11 @@ impl ApiId {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::API_TABLE;
 
     #[test]
     fn rows_ascend_and_look_up() {
         assert!(SERVED_APIS.is_sorted_by(|left, right| left.key < right.key));
-        assert!(API_TABLE.is_sorted_by(|left, right| left.key < right.key));
-        for api in API_TABLE {
+        for api in SERVED_APIS {
             assert_eq!(ApiKey::from_i16(api.key.code()), Some(api.key));
             assert_eq!(api.key.api(), *api);
             assert!(api.min <= api.max && api.flexible_from <= api.max + 1);

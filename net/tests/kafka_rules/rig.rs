@@ -18,7 +18,7 @@ use millrace_net::{
         config::ClientConfig,
     },
     wire::{
-        ApiHeader, Encoder, ErrorCode, Grouped, Item, Request, Topic,
+        Encoder, ErrorCode, Grouped, Item, Request, RequestHeader, Topic,
         produce::{PartitionProduceData, ProduceRequest},
     },
 };
@@ -153,9 +153,8 @@ impl Connection {
         let correlation_id = self.last_id.get() + 1;
         self.last_id.set(correlation_id);
         let client_id = Some(Cow::Borrowed(self.client_id));
-        let header = ApiHeader { key: R::API, version, correlation_id, client_id };
-        let frame =
-            Encoder::new(Pool::new(128 << 20)).request_with(&header, request).expect("fits");
+        let header = RequestHeader { key: R::API, version, correlation_id, client_id };
+        let frame = Encoder::new(Pool::new(128 << 20)).request(&header, request).expect("fits");
         self.socket.send(&frame.to_vec()).is_ok()
     }
 

@@ -12,7 +12,7 @@ use millrace_net::wire::{
     api_versions::ApiVersionsRequest,
     fetch::{FetchPartition, FetchRequest, FetchResponse, FetchSession},
     produce::{PartitionProduceData, ProduceRequest, ProduceResponse},
-    response_correlation_id,
+    read_response_header,
 };
 
 /// The topic of all requests.
@@ -51,7 +51,7 @@ fn topics() -> [Topic<'static>; 1] {
 
 fn request<R: Request>(version: i16, body: &R) -> Vec<u8> {
     let client_id = Some(Cow::Borrowed("steady"));
-    let header = RequestHeader { key: R::KEY, version, correlation_id: 1, client_id };
+    let header = RequestHeader { key: R::API, version, correlation_id: 1, client_id };
     Encoder::new(Pool::new(4 << 20)).request(&header, body).expect("fits").to_vec()
 }
 
@@ -100,7 +100,7 @@ pub fn api_versions() -> Vec<u8> {
 
 fn body<'a>(key: ApiKey, answer: &'a Chain) -> Cursor<'a> {
     let mut cursor = Cursor::new(answer);
-    let id = response_correlation_id(&mut cursor, key, VERSION).expect("a header");
+    let id = read_response_header(&mut cursor, key, VERSION).expect("a header");
     assert_eq!(id, 1, "the answer is to our request");
     cursor
 }

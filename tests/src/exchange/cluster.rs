@@ -1,7 +1,7 @@
 //! The broker itself, and the cluster that it is.
 
 use millrace_net::wire::{
-    ApiId, ErrorCode,
+    ApiKey, ErrorCode,
     api_versions::ApiVersionsRequest,
     typed::{
         Uuid,
@@ -30,7 +30,7 @@ const ONE_ERROR_SINCE: i16 = 2;
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiId::ApiVersions,
+        key: ApiKey::ApiVersions,
         request: api_versions,
         codes: |answer, version| {
             read::<ApiVersionsRequest<'_>>(answer, version, |answer| vec![answer.error_code.code()])
@@ -38,7 +38,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DescribeCluster,
+        key: ApiKey::DescribeCluster,
         request: |stage, version| stage.frame(version, &DescribeClusterRequest::default()),
         codes: |answer, version| {
             read::<DescribeClusterRequest>(answer, version, |answer| vec![answer.error_code])
@@ -46,7 +46,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DescribeQuorum,
+        key: ApiKey::DescribeQuorum,
         request: describe_quorum,
         codes: |answer, version| {
             read::<DescribeQuorumRequest>(answer, version, |answer| {
@@ -57,7 +57,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DescribeLogDirs,
+        key: ApiKey::DescribeLogDirs,
         request: describe_log_dirs,
         codes: |answer, version| {
             read::<DescribeLogDirsRequest>(answer, version, |answer| {
@@ -68,7 +68,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::AlterReplicaLogDirs,
+        key: ApiKey::AlterReplicaLogDirs,
         request: alter_replica_log_dirs,
         codes: |answer, version| {
             read::<AlterReplicaLogDirsRequest>(answer, version, |answer| {
@@ -79,7 +79,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::UpdateFeatures,
+        key: ApiKey::UpdateFeatures,
         request: update_features,
         codes: |answer, version| {
             read::<UpdateFeaturesRequest>(answer, version, |answer| {
@@ -92,7 +92,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DescribeAcls,
+        key: ApiKey::DescribeAcls,
         request: describe_acls,
         codes: |answer, version| {
             read::<DescribeAclsRequest>(answer, version, |answer| vec![answer.error_code])
@@ -101,7 +101,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::SecurityDisabled,
     },
     Exchange {
-        key: ApiId::AddRaftVoter,
+        key: ApiKey::AddRaftVoter,
         request: add_raft_voter,
         codes: |answer, version| {
             read::<AddRaftVoterRequest>(answer, version, |answer| vec![answer.error_code])
@@ -110,7 +110,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::UnsupportedVersion,
     },
     Exchange {
-        key: ApiId::RemoveRaftVoter,
+        key: ApiKey::RemoveRaftVoter,
         request: |stage, version| {
             let request = filled!(RemoveRaftVoterRequest {
                 cluster_id: None,
@@ -125,7 +125,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::UnsupportedVersion,
     },
     Exchange {
-        key: ApiId::UnregisterBroker,
+        key: ApiKey::UnregisterBroker,
         request: unregister_broker,
         codes: |answer, version| {
             read::<UnregisterBrokerRequest>(answer, version, |answer| vec![answer.error_code])

@@ -1,7 +1,7 @@
 //! Groups of both protocols, their members and offsets.
 
 use millrace_net::wire::{
-    ApiId, ErrorCode,
+    ApiKey, ErrorCode,
     typed::{
         Bytes,
         consumer_group_describe::ConsumerGroupDescribeRequest,
@@ -56,7 +56,7 @@ const MANY_LEAVE_SINCE: i16 = 3;
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiId::FindCoordinator,
+        key: ApiKey::FindCoordinator,
         request: find_coordinator,
         codes: |answer, version| {
             read::<FindCoordinatorRequest>(answer, version, |answer| {
@@ -69,7 +69,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::JoinGroup,
+        key: ApiKey::JoinGroup,
         request: join_group,
         codes: |answer, version| {
             read::<JoinGroupRequest>(answer, version, |answer| vec![answer.error_code])
@@ -77,7 +77,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::SyncGroup,
+        key: ApiKey::SyncGroup,
         request: |stage, version| {
             let request = syncing(&stage.member);
             stage.frame(version, &request)
@@ -88,7 +88,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::Heartbeat,
+        key: ApiKey::Heartbeat,
         request: heartbeat,
         codes: |answer, version| {
             read::<HeartbeatRequest>(answer, version, |answer| vec![answer.error_code])
@@ -96,7 +96,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::LeaveGroup,
+        key: ApiKey::LeaveGroup,
         request: leave_group,
         codes: |answer, version| {
             read::<LeaveGroupRequest>(answer, version, |answer| {
@@ -110,7 +110,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::OffsetCommit,
+        key: ApiKey::OffsetCommit,
         request: offset_commit,
         codes: |answer, version| {
             read::<OffsetCommitRequest>(answer, version, |answer| {
@@ -121,7 +121,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::OffsetFetch,
+        key: ApiKey::OffsetFetch,
         request: offset_fetch,
         codes: |answer, version| {
             read::<OffsetFetchRequest>(answer, version, |answer| {
@@ -137,7 +137,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::OffsetDelete,
+        key: ApiKey::OffsetDelete,
         request: offset_delete,
         codes: |answer, version| {
             read::<OffsetDeleteRequest>(answer, version, |answer| {
@@ -148,7 +148,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DescribeGroups,
+        key: ApiKey::DescribeGroups,
         request: |stage, version| {
             stage.frame(version, &filled!(DescribeGroupsRequest { groups: vec![MEMBERS.into()] }))
         },
@@ -160,7 +160,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::ListGroups,
+        key: ApiKey::ListGroups,
         request: |stage, version| stage.frame(version, &ListGroupsRequest::default()),
         codes: |answer, version| {
             read::<ListGroupsRequest>(answer, version, |answer| {
@@ -171,7 +171,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DeleteGroups,
+        key: ApiKey::DeleteGroups,
         request: |stage, version| {
             commit_for_nobody(stage, EMPTY);
             let request = filled!(DeleteGroupsRequest { groups_names: vec![EMPTY.into()] });
@@ -185,7 +185,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::ConsumerGroupHeartbeat,
+        key: ApiKey::ConsumerGroupHeartbeat,
         request: |stage, version| stage.frame(version, &consuming()),
         codes: |answer, version| {
             read::<ConsumerGroupHeartbeatRequest>(answer, version, |answer| vec![answer.error_code])
@@ -193,7 +193,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::ConsumerGroupDescribe,
+        key: ApiKey::ConsumerGroupDescribe,
         request: |stage, version| {
             let request =
                 filled!(ConsumerGroupDescribeRequest { group_ids: vec![CONSUMERS.into()] });

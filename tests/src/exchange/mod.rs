@@ -19,7 +19,7 @@ mod topics;
 mod transactions;
 
 use millrace_engine::io::buf::Chain;
-use millrace_net::wire::{ApiId, DecodeError, ErrorCode, Request};
+use millrace_net::wire::{ApiKey, DecodeError, ErrorCode, Request};
 
 pub use self::stage::Stage;
 
@@ -38,7 +38,7 @@ pub use filled;
 /// One API.
 pub struct Exchange {
     /// Which.
-    pub key: ApiId,
+    pub key: ApiKey,
     /// Makes a request of that version for something that is there: a whole frame with its length.
     pub request: fn(&mut Stage, i16) -> Vec<u8>,
     /// The error codes in an answer of that version, which is a frame without its length.
@@ -50,7 +50,7 @@ pub struct Exchange {
 impl Exchange {
     /// That of an API, if there is one.
     #[must_use]
-    pub fn of(key: ApiId) -> Option<&'static Self> {
+    pub fn of(key: ApiKey) -> Option<&'static Self> {
         let areas = [
             cluster::EXCHANGES,
             groups::EXCHANGES,

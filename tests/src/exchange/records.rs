@@ -2,7 +2,7 @@
 
 use millrace_engine::io::buf::{Chain, Slice};
 use millrace_net::wire::{
-    ApiId, ErrorCode, Grouped, Item,
+    ApiKey, ErrorCode, Grouped, Item,
     fetch::{FetchPartition, FetchRequest},
     produce::{PartitionProduceData, ProduceRequest},
     typed::{
@@ -21,7 +21,7 @@ use crate::wire::one_record_batch;
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiId::Produce,
+        key: ApiKey::Produce,
         request: produce,
         codes: |answer, version| {
             read::<ProduceRequest<'_>>(answer, version, |answer| {
@@ -35,7 +35,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::Fetch,
+        key: ApiKey::Fetch,
         request: fetch,
         codes: |answer, version| {
             read::<FetchRequest<'_>>(answer, version, |answer| {
@@ -53,7 +53,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::ListOffsets,
+        key: ApiKey::ListOffsets,
         request: list_offsets,
         codes: |answer, version| {
             read::<ListOffsetsRequest>(answer, version, |answer| {
@@ -64,7 +64,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DeleteRecords,
+        key: ApiKey::DeleteRecords,
         request: delete_records,
         codes: |answer, version| {
             read::<DeleteRecordsRequest>(answer, version, |answer| {
@@ -75,7 +75,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::InitProducerId,
+        key: ApiKey::InitProducerId,
         request: init_producer_id,
         codes: |answer, version| {
             read::<InitProducerIdRequest>(answer, version, |answer| vec![answer.error_code])
@@ -83,7 +83,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::OffsetForLeaderEpoch,
+        key: ApiKey::OffsetForLeaderEpoch,
         request: offset_for_leader_epoch,
         codes: |answer, version| {
             read::<OffsetForLeaderEpochRequest>(answer, version, |answer| {
@@ -94,7 +94,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DescribeProducers,
+        key: ApiKey::DescribeProducers,
         request: describe_producers,
         codes: |answer, version| {
             read::<DescribeProducersRequest>(answer, version, |answer| {

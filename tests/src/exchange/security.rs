@@ -1,7 +1,7 @@
 //! Logins, ACLs, credentials and tokens, on a PLAINTEXT listener without an authorizer.
 
 use millrace_net::wire::{
-    ApiId, ErrorCode,
+    ApiKey, ErrorCode,
     typed::{
         alter_user_scram_credentials::{
             AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
@@ -22,7 +22,7 @@ use super::{Exchange, Stage, filled, read};
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiId::SaslHandshake,
+        key: ApiKey::SaslHandshake,
         request: |stage, version| {
             stage.frame(version, &filled!(SaslHandshakeRequest { mechanism: "PLAIN".into() }))
         },
@@ -32,7 +32,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::IllegalSaslState,
     },
     Exchange {
-        key: ApiId::SaslAuthenticate,
+        key: ApiKey::SaslAuthenticate,
         request: |stage, version| stage.frame(version, &SaslAuthenticateRequest::default()),
         codes: |answer, version| {
             read::<SaslAuthenticateRequest>(answer, version, |answer| vec![answer.error_code])
@@ -40,7 +40,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::IllegalSaslState,
     },
     Exchange {
-        key: ApiId::CreateAcls,
+        key: ApiKey::CreateAcls,
         request: create_acls,
         codes: |answer, version| {
             read::<CreateAclsRequest>(answer, version, |answer| {
@@ -50,7 +50,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::SecurityDisabled,
     },
     Exchange {
-        key: ApiId::DeleteAcls,
+        key: ApiKey::DeleteAcls,
         request: delete_acls,
         codes: |answer, version| {
             read::<DeleteAclsRequest>(answer, version, |answer| {
@@ -60,7 +60,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::SecurityDisabled,
     },
     Exchange {
-        key: ApiId::DescribeUserScramCredentials,
+        key: ApiKey::DescribeUserScramCredentials,
         request: |stage, version| {
             stage.frame(version, &DescribeUserScramCredentialsRequest::default())
         },
@@ -72,7 +72,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::AlterUserScramCredentials,
+        key: ApiKey::AlterUserScramCredentials,
         request: alter_credentials,
         codes: |answer, version| {
             read::<AlterUserScramCredentialsRequest>(answer, version, |answer| {
@@ -82,7 +82,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::CreateDelegationToken,
+        key: ApiKey::CreateDelegationToken,
         request: |stage, version| stage.frame(version, &CreateDelegationTokenRequest::default()),
         codes: |answer, version| {
             read::<CreateDelegationTokenRequest>(answer, version, |answer| vec![answer.error_code])
@@ -90,7 +90,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::DelegationTokenRequestNotAllowed,
     },
     Exchange {
-        key: ApiId::RenewDelegationToken,
+        key: ApiKey::RenewDelegationToken,
         request: |stage, version| stage.frame(version, &RenewDelegationTokenRequest::default()),
         codes: |answer, version| {
             read::<RenewDelegationTokenRequest>(answer, version, |answer| vec![answer.error_code])
@@ -98,7 +98,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::DelegationTokenRequestNotAllowed,
     },
     Exchange {
-        key: ApiId::ExpireDelegationToken,
+        key: ApiKey::ExpireDelegationToken,
         request: |stage, version| stage.frame(version, &ExpireDelegationTokenRequest::default()),
         codes: |answer, version| {
             read::<ExpireDelegationTokenRequest>(answer, version, |answer| vec![answer.error_code])
@@ -106,7 +106,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::DelegationTokenRequestNotAllowed,
     },
     Exchange {
-        key: ApiId::DescribeDelegationToken,
+        key: ApiKey::DescribeDelegationToken,
         request: |stage, version| stage.frame(version, &DescribeDelegationTokenRequest::default()),
         codes: |answer, version| {
             read::<DescribeDelegationTokenRequest>(answer, version, |answer| {

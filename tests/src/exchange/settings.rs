@@ -1,7 +1,7 @@
 //! Settings of topics, and quotas of clients.
 
 use millrace_net::wire::{
-    ApiId, ErrorCode,
+    ApiKey, ErrorCode,
     typed::{
         alter_client_quotas::{AlterClientQuotasRequest, OpData, request},
         alter_configs::{self, AlterConfigsRequest},
@@ -25,7 +25,7 @@ const TOPIC: i8 = 2;
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiId::DescribeConfigs,
+        key: ApiKey::DescribeConfigs,
         request: describe_configs,
         codes: |answer, version| {
             read::<DescribeConfigsRequest>(answer, version, |answer| {
@@ -39,7 +39,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::AlterConfigs,
+        key: ApiKey::AlterConfigs,
         request: replace,
         codes: |answer, version| {
             read::<AlterConfigsRequest>(answer, version, |answer| {
@@ -49,7 +49,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::IncrementalAlterConfigs,
+        key: ApiKey::IncrementalAlterConfigs,
         request: change,
         codes: |answer, version| {
             read::<IncrementalAlterConfigsRequest>(answer, version, |answer| {
@@ -59,7 +59,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::ListConfigResources,
+        key: ApiKey::ListConfigResources,
         request: |stage, version| stage.frame(version, &ListConfigResourcesRequest::default()),
         codes: |answer, version| {
             read::<ListConfigResourcesRequest>(answer, version, |answer| vec![answer.error_code])
@@ -67,7 +67,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DescribeClientQuotas,
+        key: ApiKey::DescribeClientQuotas,
         request: describe_client_quotas,
         codes: |answer, version| {
             read::<DescribeClientQuotasRequest>(answer, version, |answer| vec![answer.error_code])
@@ -75,7 +75,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::AlterClientQuotas,
+        key: ApiKey::AlterClientQuotas,
         request: alter_client_quotas,
         codes: |answer, version| {
             read::<AlterClientQuotasRequest>(answer, version, |answer| {

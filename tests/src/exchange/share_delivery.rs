@@ -1,7 +1,7 @@
 //! ShareFetch and ShareAcknowledge.
 
 use millrace_net::wire::{
-    ApiId, ErrorCode,
+    ApiKey, ErrorCode,
     typed::{
         share_acknowledge::ShareAcknowledgeRequest,
         share_fetch::{FetchPartition, FetchTopic, ShareFetchRequest},
@@ -17,7 +17,7 @@ const GROUP: &str = "0-queue";
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiId::ShareFetch,
+        key: ApiKey::ShareFetch,
         request: fetch,
         codes: |answer, version| {
             read::<ShareFetchRequest>(answer, version, |answer| {
@@ -29,7 +29,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
     },
     // The request may be sent on any connection, so it cannot have a session.
     Exchange {
-        key: ApiId::ShareAcknowledge,
+        key: ApiKey::ShareAcknowledge,
         request: acknowledge,
         codes: |answer, version| {
             read::<ShareAcknowledgeRequest>(answer, version, |answer| vec![answer.error_code])

@@ -1,7 +1,7 @@
 //! The members and the offsets of share groups.
 
 use millrace_net::wire::{
-    ApiId, ErrorCode,
+    ApiKey, ErrorCode,
     typed::{
         alter_share_group_offsets::AlterShareGroupOffsetsRequest,
         delete_share_group_offsets::DeleteShareGroupOffsetsRequest,
@@ -21,7 +21,7 @@ const IDLE: &str = "shown-idle";
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiId::ShareGroupHeartbeat,
+        key: ApiKey::ShareGroupHeartbeat,
         request: |stage, version| stage.frame(version, &joining(SHARING, "only", &[RECORDS])),
         codes: |answer, version| {
             read::<ShareGroupHeartbeatRequest>(answer, version, |it| vec![it.error_code])
@@ -29,7 +29,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::ShareGroupDescribe,
+        key: ApiKey::ShareGroupDescribe,
         request: describe,
         codes: |answer, version| {
             read::<ShareGroupDescribeRequest>(answer, version, |it| {
@@ -39,7 +39,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DescribeShareGroupOffsets,
+        key: ApiKey::DescribeShareGroupOffsets,
         request: |stage, version| {
             stage.ask(0, &resetting(IDLE, RECORDS, &[0]), |_| ());
             stage.frame(version, &describing_offsets(IDLE, Some((RECORDS, &[0]))))
@@ -56,7 +56,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::AlterShareGroupOffsets,
+        key: ApiKey::AlterShareGroupOffsets,
         request: |stage, version| stage.frame(version, &resetting(IDLE, RECORDS, &[0])),
         codes: |answer, version| {
             read::<AlterShareGroupOffsetsRequest>(answer, version, |it| {
@@ -67,7 +67,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DeleteShareGroupOffsets,
+        key: ApiKey::DeleteShareGroupOffsets,
         request: |stage, version| {
             stage.ask(0, &resetting(IDLE, RECORDS, &[0]), |_| ());
             stage.frame(version, &deleting(IDLE, &[RECORDS]))

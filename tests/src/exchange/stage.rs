@@ -7,7 +7,7 @@ use millrace_engine::{
     types::TopicId,
 };
 use millrace_net::wire::{
-    ApiHeader, Encoder, Request, Topic,
+    Encoder, Request, RequestHeader, Topic,
     typed::{
         metadata::{MetadataRequest, MetadataRequestTopic},
         topic_id,
@@ -102,8 +102,9 @@ impl Stage {
     pub(super) fn frame<R: Request>(&mut self, version: i16, request: &R) -> Vec<u8> {
         self.last_id += 1;
         let client_id = Some(Cow::Borrowed("proof"));
-        let header = ApiHeader { key: R::API, version, correlation_id: self.last_id, client_id };
-        match self.encoder.request_with(&header, request) {
+        let header =
+            RequestHeader { key: R::API, version, correlation_id: self.last_id, client_id };
+        match self.encoder.request(&header, request) {
             Ok(frame) => frame.to_vec(),
             Err(error) => panic!("{:?} {version} cannot be written: {error}", R::API),
         }

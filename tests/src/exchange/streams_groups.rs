@@ -1,7 +1,7 @@
 //! The APIs of streams groups.
 
 use millrace_net::wire::{
-    ApiId, ErrorCode,
+    ApiKey, ErrorCode,
     typed::{
         streams_group_describe::StreamsGroupDescribeRequest,
         streams_group_heartbeat::StreamsGroupHeartbeatRequest,
@@ -13,7 +13,7 @@ use crate::streams::{describe, join, reading};
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiId::StreamsGroupHeartbeat,
+        key: ApiKey::StreamsGroupHeartbeat,
         request: |stage, version| {
             let request = joining(&stage.new_name());
             stage.frame(version, &request)
@@ -24,7 +24,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::StreamsGroupDescribe,
+        key: ApiKey::StreamsGroupDescribe,
         request: |stage, version| {
             let group = stage.new_name();
             stage.ask(0, &joining(&group), drop);

@@ -1,7 +1,7 @@
 //! The APIs of client metrics.
 
 use millrace_net::wire::{
-    ApiId, ErrorCode,
+    ApiKey, ErrorCode,
     typed::{
         get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest,
         push_telemetry::PushTelemetryRequest,
@@ -12,7 +12,7 @@ use super::{Exchange, filled, read};
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiId::GetTelemetrySubscriptions,
+        key: ApiKey::GetTelemetrySubscriptions,
         request: |stage, version| {
             stage.frame(version, &GetTelemetrySubscriptionsRequest::default())
         },
@@ -23,7 +23,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
     },
     // A valid push would be throttled when it is repeated.
     Exchange {
-        key: ApiId::PushTelemetry,
+        key: ApiKey::PushTelemetry,
         request: |stage, version| {
             let instance = stage
                 .ask(0, &GetTelemetrySubscriptionsRequest::default(), |it| it.client_instance_id);

@@ -1,7 +1,7 @@
 //! Topics and their partitions, as they are made, described and moved.
 
 use millrace_net::wire::{
-    ApiId, ErrorCode,
+    ApiKey, ErrorCode,
     typed::{
         alter_partition_reassignments::{
             AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -43,7 +43,7 @@ const ONLY_DESCRIBES_SINCE: i16 = 4;
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiId::Metadata,
+        key: ApiKey::Metadata,
         request: metadata,
         codes: |answer, version| {
             read::<MetadataRequest>(answer, version, |answer| {
@@ -57,7 +57,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DescribeTopicPartitions,
+        key: ApiKey::DescribeTopicPartitions,
         request: describe_topic_partitions,
         codes: |answer, version| {
             read::<DescribeTopicPartitionsRequest>(answer, version, |answer| {
@@ -71,7 +71,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::CreateTopics,
+        key: ApiKey::CreateTopics,
         request: create_topics,
         codes: |answer, version| {
             read::<CreateTopicsRequest>(answer, version, |answer| {
@@ -81,7 +81,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DeleteTopics,
+        key: ApiKey::DeleteTopics,
         request: delete_topics,
         codes: |answer, version| {
             read::<DeleteTopicsRequest>(answer, version, |answer| {
@@ -91,7 +91,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::CreatePartitions,
+        key: ApiKey::CreatePartitions,
         request: create_partitions,
         codes: |answer, version| {
             read::<CreatePartitionsRequest>(answer, version, |answer| {
@@ -101,7 +101,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::ElectLeaders,
+        key: ApiKey::ElectLeaders,
         request: elect_leaders,
         codes: |answer, version| {
             read::<ElectLeadersRequest>(answer, version, |answer| {
@@ -114,7 +114,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::ElectionNotNeeded,
     },
     Exchange {
-        key: ApiId::AlterPartitionReassignments,
+        key: ApiKey::AlterPartitionReassignments,
         request: alter_partition_reassignments,
         codes: |answer, version| {
             read::<AlterPartitionReassignmentsRequest>(answer, version, |answer| {
@@ -125,7 +125,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::ListPartitionReassignments,
+        key: ApiKey::ListPartitionReassignments,
         request: list_partition_reassignments,
         codes: |answer, version| {
             read::<ListPartitionReassignmentsRequest>(answer, version, |answer| {

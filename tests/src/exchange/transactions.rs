@@ -6,7 +6,7 @@ use millrace_engine::{
     types::{ProducerId, TopicId},
 };
 use millrace_net::wire::{
-    ApiId, ErrorCode, Grouped, Topic,
+    ApiKey, ErrorCode, Grouped, Topic,
     produce::{PartitionProduceData, ProduceRequest},
     typed::{
         add_offsets_to_txn::AddOffsetsToTxnRequest,
@@ -33,7 +33,7 @@ const GROUP: &str = "transactional";
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiId::AddPartitionsToTxn,
+        key: ApiKey::AddPartitionsToTxn,
         request: |stage, version| {
             let request = Producer::start(stage).adding_partition();
             stage.frame(version, &request)
@@ -48,7 +48,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::AddOffsetsToTxn,
+        key: ApiKey::AddOffsetsToTxn,
         request: |stage, version| {
             let request = Producer::start(stage).adding_group();
             stage.frame(version, &request)
@@ -59,7 +59,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::EndTxn,
+        key: ApiKey::EndTxn,
         request: end_txn,
         codes: |answer, version| {
             read::<EndTxnRequest>(answer, version, |answer| vec![answer.error_code])
@@ -67,7 +67,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::WriteTxnMarkers,
+        key: ApiKey::WriteTxnMarkers,
         request: write_txn_markers,
         codes: |answer, version| {
             read::<WriteTxnMarkersRequest>(answer, version, |answer| {
@@ -79,7 +79,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::TxnOffsetCommit,
+        key: ApiKey::TxnOffsetCommit,
         request: txn_offset_commit,
         codes: |answer, version| {
             read::<TxnOffsetCommitRequest>(answer, version, |answer| {
@@ -90,7 +90,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::DescribeTransactions,
+        key: ApiKey::DescribeTransactions,
         request: |stage, version| {
             let names = vec![Producer::start(stage).name.into()];
             stage.frame(version, &filled!(DescribeTransactionsRequest { transactional_ids: names }))
@@ -103,7 +103,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiId::ListTransactions,
+        key: ApiKey::ListTransactions,
         request: |stage, version| stage.frame(version, &ListTransactionsRequest::default()),
         codes: |answer, version| {
             read::<ListTransactionsRequest>(answer, version, |answer| vec![answer.error_code])

@@ -141,7 +141,9 @@ fn security_of(login: &Login) -> ClientSecurity {
 /// Nothing here retries, so a connection that the broker closed would fail a call or lose a record.
 pub fn assert_sessions_are_renewed(login: &Login) {
     let (security, address) = (security_of(login), &login.address);
-    let config = ProducerConfig { retries: 0, linger_ms: 0, ..ProducerConfig::new(address) };
+    let mut config = ProducerConfig::new(address);
+    config.retries = 0;
+    config.linger_ms = 0;
     let producer = Producer::connect_secured(config.clone(), &security).expect("a producer");
     let mut direct = DirectProducer::connect_secured(config, &["logins"], &security).expect("one");
     let open = || Link::open_secured(address, &ClientConfig::new(""), &security).expect("a link");
@@ -151,7 +153,7 @@ pub fn assert_sessions_are_renewed(login: &Login) {
     for pause_ms in [0, BRIEF_SESSION_MS + 100] {
         thread::sleep(Duration::from_millis(pause_ms));
         producer.send_and_wait(&record).expect("acknowledged");
-        assert_eq!(direct.offer(Instant::now(), None, b"v", ()), Ok(true));
+        assert_eq!(direct.offer(Instant::now(), None, b"v", &[], ()), Ok(true));
         while !direct.is_idle() {
             for done in direct.poll(Instant::now() + WAIT).expect("polled") {
                 done.into_results().0.expect("acknowledged");

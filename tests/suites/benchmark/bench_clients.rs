@@ -18,7 +18,7 @@ fn records_without_keys_fill_their_batches() {
     let mut producer = DirectProducer::connect(ProducerConfig::new(bench.broker.bootstrap()), "t")
         .expect("it is up");
     for _ in 0..600 {
-        assert_eq!(producer.offer(Instant::now(), None, &[0; 1_024], ()), Ok(true));
+        assert_eq!(producer.offer(Instant::now(), None, &[0; 1_024], &[], ()), Ok(true));
     }
     let mut batches = Vec::new();
     while !producer.is_idle() {

@@ -436,6 +436,7 @@ fn the_log_names_the_api_the_version_and_the_client_of_a_refused_request() {
              upgrade the client\n",
         ),
         (wire::request(0, 2, 1, &[]), "sent Produce version 2, but versions 3 to 13 are"),
+        (wire::request(78, 0, 1, &[]), "sent ShareFetch version 0, but versions 1 to 2 are"),
         (wire::request(999, 1, 1, &[]), "client \"proof\" sent API key 999 version 1, which"),
         (forging.bytes, r#"client "a\nb\"" sent ListOffsets version 99, but"#),
         (oversized, "\"proof\" sent Produce version 7 with 209715200 bytes, and the limit is"),

@@ -8,7 +8,7 @@ use std::{
     thread,
 };
 
-use millrace_net::wire::{ApiId, ErrorCode};
+use millrace_net::wire::{ApiKey, ErrorCode};
 use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
     cluster::{Cluster, eventually},
@@ -22,7 +22,7 @@ use super::partial_results::{Ended, ended};
 
 /// Runs after the broker has responded to the next request of an API. Returns whether the client
 /// gets that response.
-type Trap = (ApiId, Box<dyn FnOnce() -> bool + Send>);
+type Trap = (ApiKey, Box<dyn FnOnce() -> bool + Send>);
 
 /// A broker that clients reach through a proxy.
 struct Site {
@@ -50,7 +50,7 @@ impl Site {
         it.printed
     }
 
-    fn run(&self, line: &str, api: ApiId, trap: impl FnOnce() -> bool + Send + 'static) -> Ended {
+    fn run(&self, line: &str, api: ApiKey, trap: impl FnOnce() -> bool + Send + 'static) -> Ended {
         *self.trap.lock().expect("no panic") = Some((api, Box::new(trap)));
         let it = ended(&self.server, line);
         assert!(self.trap.lock().expect("no panic").is_none(), "{line} sent no {api:?}: {it:?}");
@@ -77,8 +77,8 @@ fn relay(mut client: TcpStream, to: SocketAddr, trap: &Mutex<Option<Trap>>) -> i
         let request = read_frame(&mut client)?;
         broker.write_all(&request)?;
         let mut response = read_frame(&mut broker)?;
-        let api = ApiId::from_i16(i16::from_be_bytes([request[4], request[5]]));
-        if api == Some(ApiId::Metadata)
+        let api = ApiKey::from_i16(i16::from_be_bytes([request[4], request[5]]));
+        if api == Some(ApiKey::Metadata)
             && let Some(at) = response.windows(8).position(|it| it == b"\0\0\x06stale")
         {
             response[at..at + 2]
@@ -109,16 +109,16 @@ fn a_retry_does_not_fail_because_of_its_own_first_attempt() {
     site.done("users set --user u --password secret");
     site.done("acls add --allow-principal User:u --operation Read --topic old");
     let cases = [
-        ("topics create t --partitions 2", ApiId::CreateTopics, 0),
-        ("topics alter t --partitions 3", ApiId::CreatePartitions, 0),
-        ("topics delete t", ApiId::DeleteTopics, 0),
-        ("groups delete g", ApiId::DeleteGroups, 0),
-        ("users delete --user u", ApiId::AlterUserScramCredentials, 0),
-        ("acls remove --topic old --force", ApiId::DeleteAcls, 0),
+        ("topics create t --partitions 2", ApiKey::CreateTopics, 0),
+        ("topics alter t --partitions 3", ApiKey::CreatePartitions, 0),
+        ("topics delete t", ApiKey::DeleteTopics, 0),
+        ("groups delete g", ApiKey::DeleteGroups, 0),
+        ("users delete --user u", ApiKey::AlterUserScramCredentials, 0),
+        ("acls remove --topic old --force", ApiKey::DeleteAcls, 0),
         // These fail with or without a lost response.
-        ("topics create old", ApiId::CreateTopics, 1),
-        ("topics alter old --partitions 1", ApiId::CreatePartitions, 1),
-        ("topics delete absent", ApiId::DeleteTopics, 1),
+        ("topics create old", ApiKey::CreateTopics, 1),
+        ("topics alter old --partitions 1", ApiKey::CreatePartitions, 1),
+        ("topics delete absent", ApiKey::DeleteTopics, 1),
     ];
     let wrong = cases.into_iter().filter_map(|(line, api, code)| {
         let it = site.run(line, api, || false);
@@ -133,7 +133,7 @@ fn a_repeated_deletion_spares_a_new_topic_of_that_name() {
     let site = Site::start();
     site.done("topics create t");
     let address = site.broker.address();
-    let deleted = site.run("topics delete t", ApiId::DeleteTopics, move || {
+    let deleted = site.run("topics delete t", ApiKey::DeleteTopics, move || {
         Connection::open(address).and_then(|mut it| it.create_topic("t", 2)).expect("it is gone");
         false
     });
@@ -148,7 +148,7 @@ fn a_shift_is_not_applied_to_offsets_that_have_changed() {
     site.done("groups reset-offsets g t --to-offset 1 --execute");
     let server = site.server.clone();
     let shift = "groups reset-offsets g t --shift-by 1 --execute";
-    let shifted = site.run(shift, ApiId::ListOffsets, move || {
+    let shifted = site.run(shift, ApiKey::ListOffsets, move || {
         ended(&server, "groups reset-offsets g t --to-latest --execute").code == Some(0)
     });
     assert!(shifted.code == Some(1) && shifted.said.contains("have changed"), "{shifted:?}");
@@ -162,7 +162,7 @@ fn a_consumer_does_not_take_a_silent_leader_for_the_end() {
     let consume = "consume t --from-beginning --timeout-ms 1";
     let (release, held) = mpsc::sync_channel::<()>(1);
     let line = format!("{consume} --consumer-property default.api.timeout.ms=4000");
-    let silent = site.run(&line, ApiId::Fetch, move || held.recv().is_ok());
+    let silent = site.run(&line, ApiKey::Fetch, move || held.recv().is_ok());
     drop(release);
     assert!(silent.code == Some(1) && silent.said.ends_with("missing: t-0\n"), "{silent:?}");
     // A leader that is only slower than the limit is waited for.
@@ -201,7 +201,7 @@ fn a_repeated_cancellation_succeeds() {
     let plan = r#"{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[2]}]}"#;
     fs::write(&file, plan).expect("our own folder");
     *trap.lock().expect("no panic") =
-        Some((ApiId::AlterPartitionReassignments, Box::new(|| false)));
+        Some((ApiKey::AlterPartitionReassignments, Box::new(|| false)));
     let line = format!("cluster reassign --cancel --reassignment-json-file {}", file.display());
     let it = ended(&server, &line);
     assert!(it.code == Some(0) && it.printed.contains("Successfully cancelled"), "{it:?}");

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use millrace_engine::fuzz::{Random, damage, slow_runs};
-use millrace_net::wire::ApiId;
+use millrace_net::wire::ApiKey;
 use millrace_tests::{
     broker::{Broker, Options},
     bystander::withstand,
@@ -43,7 +43,7 @@ fn every_version_that_is_offered_is_served() {
     let mut link = Connection::open(broker.address()).expect("it answers");
     let mut wrong = Vec::new();
     for (number, lowest, highest) in offered(&mut link) {
-        let key = ApiId::from_i16(number);
+        let key = ApiKey::from_i16(number);
         let Some((key, exchange)) = key.and_then(|key| Some((key, Exchange::of(key)?))) else {
             wrong.push(format!("API {number}: no valid request in tests/src/exchange"));
             continue;
@@ -51,7 +51,7 @@ fn every_version_that_is_offered_is_served() {
         for version in lowest..=highest {
             let tried = match key {
                 // Told so that old clients go on compressing, and refused (KAFKA-18659).
-                ApiId::Produce if version < 3 => refused(&broker, number, version),
+                ApiKey::Produce if version < 3 => refused(&broker, number, version),
                 _ => try_out(&mut stage, exchange, version),
             };
             wrong.extend(tried.err().map(|error| format!("{key:?} {version}: {error}")));
@@ -82,7 +82,7 @@ fn what_is_not_offered_ends_its_connection() {
         wrong.extend(refused.err().map(|error| format!("API {number} {version}: {error}")));
     };
     for &(number, lowest, highest) in &apis {
-        if number != ApiId::ApiVersions.code() {
+        if number != ApiKey::ApiVersions.code() {
             expect_refusal(number, lowest - 1);
             expect_refusal(number, highest + 1);
         }
@@ -98,7 +98,7 @@ fn what_is_not_offered_ends_its_connection() {
 #[test]
 fn a_question_from_the_future_is_answered_with_the_versions_of_the_question() {
     const UNSUPPORTED_VERSION: i16 = 35;
-    let number = ApiId::ApiVersions.code();
+    let number = ApiKey::ApiVersions.code();
     let broker = Broker::start(options());
     let mut link = Connection::open(broker.address()).expect("it answers");
     let apis = offered(&mut link);
@@ -159,7 +159,7 @@ fn hostile_requests_of_every_version_are_answered_or_refused() {
         let mut stage = Stage::set(address);
         let mut link = Connection::open(address).expect("it answers");
         let apis = offered(&mut link).into_iter().filter_map(|(number, lowest, highest)| {
-            let exchange = Exchange::of(ApiId::from_i16(number)?)?;
+            let exchange = Exchange::of(ApiKey::from_i16(number)?)?;
             Some((lowest..=highest).map(move |version| (exchange, version)))
         });
         let versions: Vec<_> = apis.flatten().collect();

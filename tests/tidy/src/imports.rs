@@ -95,7 +95,7 @@ const ENGINE: [(&str, &[&str]); 31] = [
 ];
 
 /// Modules of `net` and the modules of it that each may name.
-const NET: [(&str, &[&str]); 20] = [
+const NET: [(&str, &[&str]); 19] = [
     ("limits", &[]),
     ("wire", &[]),
     ("security", &["wire", "limits"]),
@@ -117,7 +117,6 @@ const NET: [(&str, &[&str]); 20] = [
     ("client", &["security", "wire"]),
     ("sink", &["wire", "limits"]),
     ("broker", &["*"]),
-    ("released", &["*"]),
     ("lib", &["*"]),
 ];
 
@@ -140,10 +139,6 @@ const ENGINE_INNER: [&str; 1] = ["log"];
 
 /// Modules of `net` that see all of `engine`, because they start it.
 const ENGINE_STARTERS: [&str; 1] = ["broker"];
-
-/// The module of each crate for the released items that it no longer uses. Other modules may only
-/// re-export them.
-const RELEASED: &str = "released";
 
 /// A crate depends only on the crates below it.
 pub(super) fn crates(path: &str, text: &str, findings: &mut Vec<Finding>) {
@@ -188,7 +183,6 @@ pub(super) fn modules(source: &Source, findings: &mut Vec<Finding>) {
     };
     for (line, root, named) in named_modules(source) {
         let allowed = match (krate, root) {
-            (_, "crate") if named == RELEASED && module != RELEASED => is_re_export(source, line),
             (_, "crate") => named == module || is_allowed(own, &named),
             ("net", "millrace_engine") => engine_from_net(module, &named),
             ("bench", "millrace_net") => is_allowed(&BENCH_TO_NET, &named),
@@ -199,10 +193,6 @@ pub(super) fn modules(source: &Source, findings: &mut Vec<Finding>) {
             push(line, format!("{krate}::{module} must not name {root}::{named}"));
         }
     }
-}
-
-fn is_re_export(source: &Source, line: usize) -> bool {
-    source.code[line - 1].starts_with("pub use crate::released::")
 }
 
 fn is_allowed(row: &[&str], named: &str) -> bool {

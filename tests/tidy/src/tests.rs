@@ -211,7 +211,6 @@ fn an_import_against_the_stream_is_reported() {
         ("net/src/client/producer.rs", "use crate::handler::produce;\n"),
         ("bench/src/load.rs", "use millrace_net::wire::Frame;\n"),
         ("bench/src/load.rs", "use millrace_engine::shard::Command;\n"),
-        ("net/src/broker/mod.rs", "use crate::released::api_key::ApiKey;\n"),
     ] {
         assert_eq!(broken(path, text), ["import"], "{path}: {text}");
     }
@@ -219,7 +218,6 @@ fn an_import_against_the_stream_is_reported() {
         ("engine/src/log/read.rs", "use crate::{batch::{Codec, Header}, io::buf::Chain};\n"),
         ("engine/src/log/read.rs", "use crate::log::state::Shared;\n"),
         ("net/src/handler/fetch.rs", "use crate::wire::{ErrorCode, fetch};\n"),
-        ("net/src/wire/mod.rs", "pub use crate::released::api_key::ApiKey;\n"),
         ("net/src/client/producer.rs", "use millrace_engine::{batch::Codec, types::Offset};\n"),
     ] {
         assert_eq!(broken(path, text), Vec::<&str>::new(), "{path}: {text}");

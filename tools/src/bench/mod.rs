@@ -15,7 +15,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::{Args, Subcommand};
 use millrace_bench::{
     cleanup,
-    load::{Load, Mode, PerfOptions, Progress, is_compression_level},
+    load::{Load, Mode, PerfOptions, Progress},
     quantity::WithByteRate,
 };
 use millrace_net::client::{
@@ -220,7 +220,6 @@ impl Single {
                 consumer.set_if_known(name, value)?
             } else {
                 producer.set_if_known(name, value)?
-                    || is_compression_level(name)
                     || TransactionConfig::default().set_if_known(name, value)?
             };
             if is_known {

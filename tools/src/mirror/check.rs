@@ -16,7 +16,7 @@ use millrace_net::{
         error::Result,
         group::Partitions,
     },
-    wire::ApiId,
+    wire::ApiKey,
 };
 
 use super::{
@@ -295,7 +295,7 @@ impl Report {
             (for_access(Describe, DescribeConfigs), vec![Read, DescribeConfigs]);
         if source.mirror_support()? == MirrorSupport::Ready {
             on_cluster.push(ClusterAction);
-        } else if source.supports_api(ApiId::IncrementalAlterConfigs)? {
+        } else if source.supports(ApiKey::IncrementalAlterConfigs)? {
             on_topics.push(AlterConfigs);
         } else {
             let line = "a source older than Kafka 2.3 can be copied but not fenced; stop its \
@@ -507,7 +507,7 @@ impl Report {
     }
 
     fn add_users(&mut self, source: &mut Admin, target: &mut Admin) -> Result<()> {
-        if !source.supports_api(ApiId::DescribeUserScramCredentials)? {
+        if !source.supports(ApiKey::DescribeUserScramCredentials)? {
             self.warnings.push(
                 "the source cannot list its SCRAM users; create them on the target".to_owned(),
             );

@@ -42,8 +42,9 @@ pub(super) struct Task<'t> {
 impl Task<'_> {
     /// The client ID differs from the load's, so that they share no quota of a client ID.
     pub fn client_config(&self) -> ClientConfig {
-        let client_id = format!("millrace-bench-{}", self.activity.name());
-        ClientConfig { client_id, ..ClientConfig::new(&self.job.servers) }
+        let mut config = ClientConfig::new(&self.job.servers);
+        config.client_id = format!("millrace-bench-{}", self.activity.name());
+        config
     }
 
     pub fn admin(&self) -> Step<Admin> {

@@ -94,11 +94,10 @@ impl<'h> Health<'h> {
     }
 
     fn config(&self, index: usize) -> ClientConfig {
-        ClientConfig {
-            request_timeout_ms: TIMEOUT_MS,
-            connection_setup_timeout_ms: TIMEOUT_MS,
-            default_api_timeout_ms: TIMEOUT_MS,
-            ..ClientConfig::new(self.nodes.address(index))
-        }
+        let mut config = ClientConfig::new(self.nodes.address(index));
+        config.request_timeout_ms = TIMEOUT_MS;
+        config.connection_setup_timeout_ms = TIMEOUT_MS;
+        config.default_api_timeout_ms = TIMEOUT_MS;
+        config
     }
 }

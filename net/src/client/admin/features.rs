@@ -6,7 +6,7 @@ use super::{Admin, checked};
 use crate::{
     client::{error::Result, protocol},
     wire::{
-        ApiId,
+        ApiKey,
         api_versions::{ApiVersionsRequest, ApiVersionsResponse},
         typed::update_features::{FeatureUpdateKey, UpdateFeaturesRequest},
     },
@@ -70,14 +70,13 @@ impl Admin {
                     .api_keys
                     .iter()
                     .map(|it| {
-                        let known = ApiId::from_i16(it.api_key);
+                        let known = ApiKey::from_i16(it.api_key);
                         ApiRange {
                             key: it.api_key,
                             name: known.map(|key| format!("{key:?}")),
                             min: it.min_version,
                             max: it.max_version,
-                            usable: known
-                                .and_then(|key| link.versions().pick_for(key, i16::MAX).ok()),
+                            usable: known.and_then(|key| link.versions().pick(key, i16::MAX).ok()),
                         }
                     })
                     .collect();

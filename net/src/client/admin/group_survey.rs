@@ -10,7 +10,7 @@ use crate::{
         links::Links,
     },
     wire::{
-        ApiId, ErrorCode,
+        ApiKey, ErrorCode,
         typed::{
             StrBytes,
             describe_share_group_offsets::{
@@ -145,8 +145,8 @@ pub(super) fn offsets_at(
     is_stable: bool,
     deadline: Instant,
 ) -> Result<Vec<Result<SurveyedGroup>>> {
-    let version = links
-        .with_link(node_id, |link| link.versions().pick_for(ApiId::OffsetFetch, NAMES_UNTIL))?;
+    let version =
+        links.with_link(node_id, |link| link.versions().pick(ApiKey::OffsetFetch, NAMES_UNTIL))?;
     if version < GROUPS_SINCE {
         let one = |id: &&str| {
             let offsets = fetch(links, node_id, id, None, false, deadline)?;

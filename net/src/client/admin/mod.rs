@@ -85,9 +85,6 @@ pub use transactions::{
 };
 pub use users::UserCredential;
 
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::Refusals;
-
 /// An admin client.
 #[derive(Debug)]
 pub struct Admin {

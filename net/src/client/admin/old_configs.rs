@@ -5,7 +5,7 @@ use std::time::Instant;
 use crate::{
     client::{error::Result, link::Link},
     wire::{
-        ApiId, Cursor, Decode, DecodeError, Message, Request, Sink, message_api,
+        ApiKey, Cursor, Decode, DecodeError, Message, Request, Sink,
         typed::{
             StrBytes,
             describe_configs::{
@@ -26,7 +26,7 @@ pub(super) fn describe(
     request: &DescribeConfigsRequest,
     deadline: Instant,
 ) -> Result<DescribeConfigsResponse> {
-    if link.versions().pick_for(ApiId::DescribeConfigs, i16::MAX).is_ok() {
+    if link.versions().pick(ApiKey::DescribeConfigs, i16::MAX).is_ok() {
         return link.call(request, deadline);
     }
     link.call(&OldRequest(request), deadline).map(|response: OldResponse| response.0)
@@ -37,7 +37,7 @@ struct OldRequest<'a>(&'a DescribeConfigsRequest);
 struct OldResponse(DescribeConfigsResponse);
 
 impl Message for OldRequest<'_> {
-    message_api!(DescribeConfigs);
+    const API: ApiKey = ApiKey::DescribeConfigs;
 
     fn write<S: Sink>(&self, out: &mut S, _: i16) {
         out.length(Some(self.0.resources.len()));
@@ -57,7 +57,7 @@ impl Request for OldRequest<'_> {
 }
 
 impl Message for OldResponse {
-    message_api!(DescribeConfigs);
+    const API: ApiKey = ApiKey::DescribeConfigs;
 
     fn write<S: Sink>(&self, _: &mut S, _: i16) {
         unreachable!("a client writes no responses");

@@ -8,7 +8,7 @@ use super::{Admin, Operation, checked, missing};
 use crate::{
     client::{error::Result, links::metadata_request},
     wire::{
-        ApiId, ErrorCode,
+        ApiKey, ErrorCode,
         typed::{
             describe_groups::DescribeGroupsRequest,
             describe_transactions::DescribeTransactionsRequest,
@@ -108,11 +108,11 @@ impl Admin {
     ///
     /// # Errors
     /// If no broker responds.
-    pub fn supports_api(&mut self, key: ApiId) -> Result<bool> {
+    pub fn supports(&mut self, key: ApiKey) -> Result<bool> {
         self.call(|links, deadline| {
             links.refresh(Some(&[]), false, deadline)?;
             let node_id = links.cluster().brokers.keys().next().copied().unwrap_or(-1);
-            links.with_link(node_id, |link| Ok(link.versions().pick_for(key, i16::MAX).is_ok()))
+            links.with_link(node_id, |link| Ok(link.versions().pick(key, i16::MAX).is_ok()))
         })
     }
 }

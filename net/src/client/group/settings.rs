@@ -10,6 +10,7 @@ use crate::client::{
 
 /// Settings of a group's member.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct GroupConfig {
     /// `group.id`: the group that offsets are committed for; `None` for a consumer without one.
     pub group_id: Option<String>,

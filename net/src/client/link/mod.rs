@@ -41,8 +41,8 @@ use super::{
     security::ClientSecurity,
 };
 use crate::wire::{
-    ApiHeader, ApiId, DecodeError, Encoder, ErrorCode, Request, api_versions::ApiVersionsRequest,
-    frame::response_length,
+    ApiKey, DecodeError, Encoder, ErrorCode, Request, RequestHeader,
+    api_versions::ApiVersionsRequest, frame::response_length,
 };
 
 /// Memory for the headers of requests that are being sent, in bytes; payload is not copied there.
@@ -325,7 +325,7 @@ impl Writer {
     pub fn send<R: Request>(&mut self, request: &R, cap: i16) -> Result<(i32, i16)> {
         let (id, version) = match R::PRIVATE_VERSION {
             Some(version) => (self.next_id(), version),
-            None => self.versions.pick_for(R::API, cap).map(|version| (self.next_id(), version))?,
+            None => self.versions.pick(R::API, cap).map(|version| (self.next_id(), version))?,
         };
         self.send_as(id, version, request)?;
         Ok((id, version))
@@ -336,8 +336,8 @@ impl Writer {
     ///
     /// # Errors
     /// `Protocol` without a common version.
-    pub(crate) fn next_for(&mut self, key: ApiId, cap: i16) -> Result<(i32, i16)> {
-        let version = self.versions.pick_for(key, cap)?;
+    pub(crate) fn next(&mut self, key: ApiKey, cap: i16) -> Result<(i32, i16)> {
+        let version = self.versions.pick(key, cap)?;
         Ok((self.next_id(), version))
     }
 
@@ -377,7 +377,7 @@ impl Writer {
         version: i16,
         request: &R,
     ) -> Result<Chain> {
-        let header = ApiHeader {
+        let header = RequestHeader {
             key: R::API,
             version,
             correlation_id: id,
@@ -385,7 +385,7 @@ impl Writer {
         };
         let frame = self
             .encoder
-            .request_with(&header, request)
+            .request(&header, request)
             .map_err(|error| ClientError::invalid(format!("{:?}: {error}", R::API)))?;
         match &self.tls {
             Some(tls) => tls.encrypt(&frame),

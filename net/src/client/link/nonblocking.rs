@@ -54,7 +54,7 @@ pub(in crate::client) struct NonblockingLink {
 impl NonblockingLink {
     /// Uses the highest common version of `R` up to `cap`.
     pub fn new<R: Request>(link: Link, cap: i16) -> Result<Self> {
-        let version = link.versions().pick_for(R::API, cap)?;
+        let version = link.versions().pick(R::API, cap)?;
         let (in_flight, unsent, received, arena) = Default::default();
         let this = Self { link, version, in_flight, unsent, received, arena };
         this.set_nonblocking(true).map(|()| this)

@@ -76,7 +76,7 @@ impl Writer {
     where
         R: for<'r> Request<Response<'r> = A>,
     {
-        let version = self.versions.pick_for(R::API, i16::MAX)?;
+        let version = self.versions.pick(R::API, i16::MAX)?;
         let bytes = self.encode(CORRELATION_ID, version, request)?;
         let frame = round_trip(self, &bytes)?;
         self.read::<R>(&frame, version).map(|(_, response)| response)

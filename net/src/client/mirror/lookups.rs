@@ -8,7 +8,7 @@ use super::{Connection, Leader, checked, missing_partition};
 use crate::{
     client::{admin::OffsetSpec, cluster::Cluster, error::Result, links::metadata_request},
     wire::{
-        ApiId, ErrorCode,
+        ApiKey, ErrorCode,
         typed::{
             describe_producers::{DescribeProducersRequest, TopicRequest},
             list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
@@ -104,7 +104,7 @@ impl Connection {
     /// # Errors
     /// If the connection fails.
     pub fn epoch_ends(&mut self, wanted: &[(&Leader, i32)]) -> Result<Vec<Result<EpochEnd>>> {
-        let version = self.link.versions().pick_for(ApiId::OffsetForLeaderEpoch, i16::MAX);
+        let version = self.link.versions().pick(ApiKey::OffsetForLeaderEpoch, i16::MAX);
         if wanted.is_empty() || version.unwrap_or(0) < EPOCHS_FOR_CONSUMERS_SINCE {
             return Ok(vec![Ok(None); wanted.len()]);
         }

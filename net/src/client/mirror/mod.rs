@@ -23,7 +23,7 @@ use super::{
     link::Link,
     security::ClientSecurity,
 };
-use crate::wire::{ApiId, ErrorCode};
+use crate::wire::{ApiKey, ErrorCode};
 
 /// Before this version of Metadata (Kafka 2.4), leader epochs can be stale during a reassignment.
 const RELIABLE_EPOCHS_SINCE: i16 = 9;
@@ -75,8 +75,7 @@ impl Connection {
     /// As [`Link::open_secured`].
     pub fn open(address: &str, config: &ClientConfig, security: &ClientSecurity) -> Result<Self> {
         let link = Link::open_secured(address, config, security)?;
-        let has_epochs =
-            link.versions().pick_for(ApiId::Metadata, i16::MAX)? >= RELIABLE_EPOCHS_SINCE;
+        let has_epochs = link.versions().pick(ApiKey::Metadata, i16::MAX)? >= RELIABLE_EPOCHS_SINCE;
         let timeout = Duration::from_millis(config.request_timeout_ms);
         Ok(Self { link, timeout, has_epochs, throttled_until: Instant::now() })
     }

@@ -17,9 +17,6 @@ use millrace_engine::{
 use super::batching::ExpectedRatio;
 use crate::client::error::{ClientError, Kind, Result};
 
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::Passage;
-
 /// When a record passed each stage of the producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timings {

@@ -35,7 +35,7 @@ use crate::{
         links::Links,
         security::ClientSecurity,
     },
-    wire::ApiId,
+    wire::ApiKey,
 };
 
 /// How long one look at the wall clock serves: it costs as much as the copy of a record.
@@ -117,21 +117,15 @@ impl<T> DirectProducer<T> {
     /// `Invalid` if settings conflict. Also fails if no broker describes the topic within
     /// `default.api.timeout.ms`.
     pub fn connect(config: ProducerConfig, topic: &str) -> Result<Self> {
-        Self::connect_to_all(config, &[topic])
+        Self::connect_secured(config, &[topic], &ClientSecurity::default())
     }
 
-    /// As [`DirectProducer::connect`], for a producer that sends its records to `topics` in turn.
+    /// As [`DirectProducer::connect`], with TLS and SASL as `security` says. The records go to
+    /// `topics` in turn.
     ///
     /// # Errors
-    /// As [`DirectProducer::connect`], and `Invalid` if there is no topic.
-    pub fn connect_to_all(config: ProducerConfig, topics: &[&str]) -> Result<Self> {
-        Self::connect_secured(config, topics, &ClientSecurity::default())
-    }
-
-    /// As [`DirectProducer::connect_to_all`], with TLS and SASL as `security` says.
-    ///
-    /// # Errors
-    /// As [`DirectProducer::connect_to_all`], and `Refused` if authentication fails.
+    /// As [`DirectProducer::connect`], `Invalid` if there is no topic, and `Refused` if
+    /// authentication fails.
     pub fn connect_secured(
         config: ProducerConfig,
         topics: &[&str],
@@ -185,12 +179,6 @@ impl<T> DirectProducer<T> {
         self.poller.interface()
     }
 
-    /// Sets the level of gzip or zstd for new batches, as `compression.gzip.level` and
-    /// `compression.zstd.level` do. `None` is Kafka's default. The other codecs have one level.
-    pub fn set_compression_level(&mut self, level: Option<i32>) {
-        self.state.queues.level = level;
-    }
-
     /// Chooses whose batching rules to follow. Call it before the first record.
     pub fn set_batching(&mut self, batching: Batching) {
         self.state.queues.batching = batching;
@@ -207,20 +195,6 @@ impl<T> DirectProducer<T> {
     /// # Errors
     /// `Invalid` for a record that is too large.
     pub fn offer(
-        &mut self,
-        now: Instant,
-        key: Option<&[u8]>,
-        value: &[u8],
-        ticket: T,
-    ) -> Result<bool> {
-        self.offer_with_headers(now, key, value, &[], ticket)
-    }
-
-    /// As [`DirectProducer::offer`], for a record with headers.
-    ///
-    /// # Errors
-    /// As [`DirectProducer::offer`].
-    pub fn offer_with_headers(
         &mut self,
         now: Instant,
         key: Option<&[u8]>,
@@ -377,7 +351,7 @@ impl<T> DirectProducer<T> {
         let connection = self.connections.get_mut(&node).expect("it was opened for this");
         let places = places(&self.state.queues, batches);
         let contents = Contents::of(&places, batches, &self.config, &mut self.scratch)?;
-        let (id, version) = connection.writer.next_for(ApiId::Produce, PRODUCE_VERSION_CAP)?;
+        let (id, version) = connection.writer.next(ApiKey::Produce, PRODUCE_VERSION_CAP)?;
         let frame = connection.writer.encode(id, version, &contents.request(&self.config))?;
         self.poller.send(node, &frame);
         let now = Instant::now();

@@ -40,9 +40,6 @@ use super::{
     security::ClientSecurity,
 };
 
-#[expect(deprecated, reason = "its released path")]
-pub use crate::released::renamed::Passage;
-
 /// A record to be sent.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ProducerRecord<'a> {
@@ -105,12 +102,6 @@ impl Producer {
         let control =
             control::spawn("producer-control".to_owned(), move || control::run(theirs, links))?;
         Ok(Self { shared, control: Some(control) })
-    }
-
-    /// Sets the level of gzip or zstd for new batches, as `compression.gzip.level` and
-    /// `compression.zstd.level` do. `None` is Kafka's default. The other codecs have one level.
-    pub fn set_compression_level(&self, level: Option<i32>) {
-        self.shared.lock().queues.level = level;
     }
 
     /// Chooses whose batching rules to follow. Call it before the first record.

@@ -28,7 +28,7 @@ use crate::{
         error::{ClientError, Kind, Result},
         link::{Link, Reader, Writer, is_sasl_response},
     },
-    wire::ApiId,
+    wire::ApiKey,
 };
 
 /// Requests in order; `None` once the connection has ended.
@@ -176,7 +176,7 @@ fn send(
         shared.settle(node, batches.into_iter().map(outcome).collect());
         return sent.is_ok();
     }
-    let (id, version) = match connection.writer.next_for(ApiId::Produce, version_cap) {
+    let (id, version) = match connection.writer.next(ApiKey::Produce, version_cap) {
         Ok(next) => next,
         Err(error) => {
             let outcome = |batch| (batch, Verdict::Refused(error.clone()));

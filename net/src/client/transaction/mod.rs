@@ -91,11 +91,6 @@ impl TransactionalProducer {
         })
     }
 
-    /// As [`Producer::set_compression_level`].
-    pub fn set_compression_level(&self, level: Option<i32>) {
-        self.producer.set_compression_level(level);
-    }
-
     /// Chooses whose batching rules to follow. Call it before the first record.
     pub fn set_batching(&self, batching: Batching) {
         self.producer.set_batching(batching);

@@ -22,15 +22,14 @@ use millrace_engine::{
     shard::{
         LogDirectory, Shard, ShardSetup,
         message::{Arrival, Message},
+        semaphore::Semaphore,
     },
     types::{NodeId, ShardId},
 };
 
 use crate::{
     conn::{Connections, Shared},
-    handler::{
-        Advertised, Broker, DecodedRequests, LoginTurns, Nodes, ProducerIds, Semaphore, Settings,
-    },
+    handler::{Advertised, Broker, DecodedRequests, LoginTurns, Nodes, ProducerIds, Settings},
     limits,
     session::Sessions,
     wire::Encoder,

@@ -5,7 +5,7 @@ use millrace_engine::acl::Resource;
 use crate::{
     handler::shared::{Broker, Guard, Peer, filled},
     wire::{
-        ApiId, ErrorCode,
+        ApiKey, ErrorCode,
         typed::describe_cluster::{
             DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
         },
@@ -42,7 +42,7 @@ pub(in crate::handler) async fn describe_cluster(
         cluster_id: image.cluster_id().into(),
         controller_id: broker.controller_id(peer),
         brokers: brokers.collect(),
-        cluster_authorized_operations: Guard::new(&image, peer, ApiId::DescribeCluster)
+        cluster_authorized_operations: Guard::new(&image, peer, ApiKey::DescribeCluster)
             .operations(Resource::CLUSTER, request.include_cluster_authorized_operations),
     })
 }

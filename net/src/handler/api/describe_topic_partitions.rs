@@ -13,7 +13,7 @@ use crate::{
         Broker, Guard, Operation, Peer, ResourceType, filled, internal_topics::is_internal,
     },
     wire::{
-        ApiId, ErrorCode, election_wait,
+        ApiKey, ErrorCode, election_wait,
         typed::{
             describe_topic_partitions::{
                 DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
@@ -59,7 +59,7 @@ fn respond(
     let most = broker.config.max_request_partition_size_limit;
     let limit = usize::try_from(request.response_partition_limit).unwrap_or(0).clamp(1, most);
     let image = broker.image();
-    let guard = Guard::new(&image, peer, ApiId::DescribeTopicPartitions);
+    let guard = Guard::new(&image, peer, ApiKey::DescribeTopicPartitions);
     if request.topics.is_empty() {
         let names = image.topics().map(|topic| &*topic.name).filter(|name| *name >= start.topic);
         let visible = names.filter(|name| guard.sees_topic(name));
@@ -142,7 +142,7 @@ fn page<'a>(
             break;
         }
     }
-    let guard = Guard::new(image, peer, ApiId::DescribeTopicPartitions);
+    let guard = Guard::new(image, peer, ApiKey::DescribeTopicPartitions);
     for topic in &mut response.topics {
         let resource = ResourceType::Topic.named(topic.name.as_deref().unwrap_or_default());
         topic.topic_authorized_operations = guard.operations(resource, true);

@@ -21,7 +21,7 @@ use crate::{
         quota_charge::QuotaCharge,
     },
     wire::{
-        ApiId, ErrorCode,
+        ApiKey, ErrorCode,
         typed::{
             metadata::{
                 MetadataRequest, MetadataResponse, MetadataResponseBroker,
@@ -62,7 +62,7 @@ pub(in crate::handler) async fn metadata(
             steps.count(1).await;
         }
     } else {
-        let guard = Guard::new(&image, peer, ApiId::Metadata);
+        let guard = Guard::new(&image, peer, ApiKey::Metadata);
         for topic in image.topics() {
             found.extend(guard.sees_topic(&topic.name).then(|| Ok(topic.clone())));
             steps.count(1).await;
@@ -97,7 +97,7 @@ async fn respond(
 ) -> MetadataResponse {
     // Brokers and leaders come from one image, which may be newer than that of the look-up.
     let image = broker.image();
-    let guard = Guard::new(&image, peer, ApiId::Metadata);
+    let guard = Guard::new(&image, peer, ApiKey::Metadata);
     let mut response = filled!(MetadataResponse {
         brokers: brokers(broker, peer, request.topics.as_ref().is_some_and(|it| !it.is_empty())),
         cluster_id: Some(image.cluster_id().into()),
@@ -195,7 +195,7 @@ fn authorize(
     wanted: &Wanted,
     may_create: bool,
 ) -> Result<(), ErrorCode> {
-    let guard = Guard::new(image, peer, ApiId::Metadata);
+    let guard = Guard::new(image, peer, ApiKey::Metadata);
     let topic = ResourceType::Topic.named(match wanted {
         Wanted::Name(name) => name,
         Wanted::Id(id) => &image.topic_by_id(*id).ok_or(ErrorCode::UnknownTopicId)?.name,

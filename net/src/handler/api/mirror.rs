@@ -19,7 +19,7 @@ use crate::{
         metadata_commands::{Deadline, change_mirrors},
     },
     wire::{
-        ApiId, Decode, ErrorCode, Message,
+        ApiKey, Decode, ErrorCode, Message,
         mirror::{
             ChangeRequest, DescribeRequest, DescribeResponse, EndsRequest, EndsResponse,
             MirroredTopic, Status,
@@ -35,11 +35,11 @@ const MESSAGE_CHARS_MAX: usize = 1_000;
 
 pub(in crate::handler) async fn serve(call: Call<'_>) -> Option<Chain> {
     match call.header.key {
-        ApiId::DescribeConfigs => {
+        ApiKey::DescribeConfigs => {
             respond(&call, describe, |status| filled!(DescribeResponse { status: status })).await
         }
-        ApiId::AlterConfigs => respond(&call, change, |status| status).await,
-        ApiId::ListOffsets => {
+        ApiKey::AlterConfigs => respond(&call, change, |status| status).await,
+        ApiKey::ListOffsets => {
             respond(&call, ends, |status| filled!(EndsResponse { status: status })).await
         }
         _ => None,

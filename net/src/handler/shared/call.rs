@@ -6,13 +6,13 @@ use millrace_engine::{io::Clock, shard::signal::Signal};
 
 use super::{Broker, Peer, permission::Permission, quota_charge::QuotaCharge};
 use crate::limits::{AUTHORIZED_FETCH_WAIT_MAX_MS, CROWDED_FETCH_WAIT_MS, SESSION_END_MARGIN_MS};
-use crate::wire::{ApiHeader, Cursor, DecodeError, InvalidRequest};
+use crate::wire::{Cursor, DecodeError, InvalidRequest, RequestHeader};
 
 /// A request whose header is parsed and whose body is not.
 pub struct Call<'a> {
     pub(in crate::handler) broker: &'a Rc<Broker>,
     pub(in crate::handler) peer: &'a Peer,
-    pub(in crate::handler) header: ApiHeader<'a>,
+    pub(in crate::handler) header: RequestHeader<'a>,
     pub(in crate::handler) body: Cursor<'a>,
     /// What its row of the table asks for.
     pub(in crate::handler) permission: Permission,

@@ -14,7 +14,7 @@ use millrace_engine::{
     config::BrokerConfig,
     io::{Clock, runtime::RealEnv},
     meta::{Image, MetaHandle},
-    shard::{DownloadBudget, OrderedCall, Shard},
+    shard::{DownloadBudget, OrderedCall, Shard, semaphore::Semaphore},
 };
 
 use super::{
@@ -29,7 +29,6 @@ use super::{
     request_order::RequestOrder,
     response_budgets::{ReadSpeed, ResponseBudgets},
     retried_batches::RetriedBatches,
-    semaphore::Semaphore,
     telemetry::ConnectionTelemetry,
     unrouted_batches::UnroutedBatches,
     wide_responses::WideResponses,
@@ -42,7 +41,7 @@ use crate::{
         share::ShareSessions,
         watch::{KeptWatches, WatchBudget},
     },
-    wire::{ApiId, Encoder, InvalidRequest},
+    wire::{ApiKey, Encoder, InvalidRequest},
 };
 
 /// What every handler of a shard works with.
@@ -193,7 +192,7 @@ impl Peer {
     }
 
     /// Whether its SASL session allows the request. If not, the connection must be closed.
-    pub(crate) fn admits(&self, api: ApiId, clock: &impl Clock) -> bool {
+    pub(crate) fn admits(&self, api: ApiKey, clock: &impl Clock) -> bool {
         let admitted = self.login.admit(api, clock);
         admitted.map_err(|reason| self.audit_failure(Some(self.user()), reason)).is_ok()
     }
@@ -246,12 +245,5 @@ impl Broker {
     #[must_use]
     pub fn image(&self) -> Arc<Image> {
         self.shard.image()
-    }
-
-    /// An even part of `max.connections` for this shard. The broker limits only the node's total.
-    #[must_use]
-    pub fn connections_max(&self) -> usize {
-        let all = self.image().config().max_connections;
-        all.div_ceil(usize::from(self.shard.count()))
     }
 }

@@ -5,9 +5,11 @@
 //! encoded, and is not rejected. Small requests have their own queue, so that large requests behind
 //! a stalled disk do not block Metadata requests.
 
-use millrace_engine::io::runtime::MemoryScale;
+use millrace_engine::{
+    io::runtime::MemoryScale,
+    shard::semaphore::{Permit, Semaphore},
+};
 
-use super::semaphore::{Permit, Semaphore};
 use crate::limits;
 
 /// The budgets for small and for large requests.

@@ -12,11 +12,10 @@ use std::{
 
 use millrace_engine::{
     io::{Clock, runtime::RealEnv},
-    shard::Shard,
+    shard::{Shard, semaphore::Semaphore},
     types::TopicPartition,
 };
 
-use super::semaphore::Semaphore;
 use crate::limits::{BACKPRESSURE_POLL, BACKPRESSURE_POLLS_PER_INTERVAL, HUNG_DISK_AFTER};
 
 /// The partitions for which batches wait, and those that hang.

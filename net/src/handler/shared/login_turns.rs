@@ -7,9 +7,7 @@ use std::{
     net::IpAddr,
 };
 
-use millrace_engine::io::Spawn;
-
-use super::semaphore::Semaphore;
+use millrace_engine::{io::Spawn, shard::semaphore::Semaphore};
 
 pub(crate) struct LoginTurns {
     pool: Semaphore,

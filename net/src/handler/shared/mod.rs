@@ -28,7 +28,6 @@ pub(super) mod request_order;
 pub(super) mod response_budgets;
 mod retried_batches;
 pub(super) mod schema_topic;
-pub(super) mod semaphore;
 pub(super) mod telemetry;
 mod unrouted_batches;
 pub(super) mod wide_responses;

@@ -12,7 +12,7 @@ use millrace_engine::{
 };
 
 use super::{Broker, Peer};
-use crate::wire::{ApiHeader, ApiId, ErrorCode};
+use crate::wire::{ApiKey, ErrorCode, RequestHeader};
 
 /// How one request takes of its client's quota.
 pub(in crate::handler) struct Mutations {
@@ -27,13 +27,13 @@ pub(in crate::handler) struct Mutations {
 
 impl Mutations {
     /// That of a request with this header.
-    pub(in crate::handler) fn of(broker: &Broker, peer: &Peer, header: &ApiHeader<'_>) -> Self {
+    pub(in crate::handler) fn of(broker: &Broker, peer: &Peer, header: &RequestHeader<'_>) -> Self {
         let strict_since = match header.key {
-            ApiId::CreateTopics => Some(6),
-            ApiId::DeleteTopics => Some(5),
-            ApiId::CreatePartitions => Some(3),
+            ApiKey::CreateTopics => Some(6),
+            ApiKey::DeleteTopics => Some(5),
+            ApiKey::CreatePartitions => Some(3),
             // It asks for a topic, and makes one by the way: such a client asks again.
-            ApiId::Metadata | ApiId::StreamsGroupHeartbeat => Some(0),
+            ApiKey::Metadata | ApiKey::StreamsGroupHeartbeat => Some(0),
             _ => None,
         };
         let account = strict_since.and_then(|_| {
@@ -43,7 +43,7 @@ impl Mutations {
         Self {
             account,
             is_strict: strict_since.is_some_and(|since| header.version >= since),
-            is_told: !matches!(header.key, ApiId::Metadata | ApiId::StreamsGroupHeartbeat),
+            is_told: !matches!(header.key, ApiKey::Metadata | ApiKey::StreamsGroupHeartbeat),
             until_ns: Cell::new(0),
         }
     }

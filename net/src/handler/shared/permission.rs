@@ -9,7 +9,7 @@ use millrace_engine::{
 use super::Peer;
 use crate::{
     security::audit,
-    wire::{ApiId, ErrorCode},
+    wire::{ApiKey, ErrorCode},
 };
 
 /// What a client must be allowed to send a request of one API.
@@ -32,11 +32,11 @@ const NOT_TOLD: i32 = i32::MIN;
 pub(in crate::handler) struct Guard<'a> {
     access: Access<'a>,
     peer: &'a Peer,
-    key: ApiId,
+    key: ApiKey,
 }
 
 impl<'a> Guard<'a> {
-    pub(in crate::handler) fn new(image: &'a Image, peer: &'a Peer, key: ApiId) -> Self {
+    pub(in crate::handler) fn new(image: &'a Image, peer: &'a Peer, key: ApiKey) -> Self {
         Self { access: image.access(peer.user(), peer.address), peer, key }
     }
 

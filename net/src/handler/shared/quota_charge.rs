@@ -19,7 +19,7 @@ use millrace_engine::{
 use super::{Broker, Peer, mutation_quota::Mutations};
 use crate::{
     recorder::Throttled,
-    wire::{ApiHeader, ApiId},
+    wire::{ApiKey, RequestHeader},
 };
 
 /// The longest throttle time for `request_percentage`: one quota window, as in Kafka.
@@ -103,13 +103,13 @@ pub struct QuotaCharge {
 
 impl QuotaCharge {
     /// Looks up the quotas of the request with this header.
-    pub(crate) fn of_header(broker: &Broker, peer: &Peer, header: &ApiHeader<'_>) -> Self {
+    pub(crate) fn of(broker: &Broker, peer: &Peer, header: &RequestHeader<'_>) -> Self {
         let client_id = header.client_id.as_deref().unwrap_or_default();
         let account = |key| broker.shard.account(key, peer.user(), client_id);
         Self {
             bytes: match header.key {
-                ApiId::Produce => account(Key::ProducerByteRate),
-                ApiId::Fetch | ApiId::ShareFetch => account(Key::ConsumerByteRate),
+                ApiKey::Produce => account(Key::ProducerByteRate),
+                ApiKey::Fetch | ApiKey::ShareFetch => account(Key::ConsumerByteRate),
                 _ => None,
             },
             // Before its login, a client could use up the quota of any client ID.
@@ -124,7 +124,7 @@ impl QuotaCharge {
     pub(crate) fn producer_burst(
         broker: &Broker,
         peer: &Peer,
-        header: &ApiHeader<'_>,
+        header: &RequestHeader<'_>,
     ) -> Option<usize> {
         let client_id = header.client_id.as_deref().unwrap_or_default();
         let account = broker.shard.account(Key::ProducerByteRate, peer.user(), client_id)?;

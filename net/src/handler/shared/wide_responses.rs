@@ -3,9 +3,11 @@
 
 use std::any::Any;
 
-use millrace_engine::io::{Spawn, runtime::RealEnv};
+use millrace_engine::{
+    io::{Spawn, runtime::RealEnv},
+    shard::semaphore::{Permit, Semaphore},
+};
 
-use super::semaphore::{Permit, Semaphore};
 use crate::limits::{DESCRIBED_BYTES_MAX, ENCODED_IN_PLACE_BYTES, ENTRIES_PER_STEP};
 
 /// Bounds the memory of one shard's wide responses until they are encoded.

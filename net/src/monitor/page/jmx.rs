@@ -17,7 +17,7 @@ use super::{
 use crate::{
     monitor::view::{Census, PartitionCounts, View},
     recorder::Traffic,
-    wire::ApiId,
+    wire::ApiKey,
 };
 
 pub(super) const HELP: &str = "A metric of Kafka, as the JMX exporter names it.";
@@ -102,7 +102,7 @@ fn requests(page: &mut Page, view: &View<'_>) {
     for (api, all) in traffic::used_apis(collector) {
         let recent = collector.recent_durations(api);
         // Followers do not use Fetch here, so each one is a consumer's.
-        let consumer = (api == ApiId::Fetch).then(|| "FetchConsumer".to_owned());
+        let consumer = (api == ApiKey::Fetch).then(|| "FetchConsumer".to_owned());
         for name in [format!("{api:?}")].into_iter().chain(consumer) {
             counts.push((label("request", &name), all.count()));
             times.extend(QUANTILES.map(|(text, quantile)| {

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     monitor::{collector::Collector, view::View},
     recorder::{Bottleneck, Refusal, Throttled, Traffic},
-    wire::{ApiId, ErrorCode, SERVED_APIS},
+    wire::{ApiKey, ErrorCode, SERVED_APIS},
 };
 
 /// A topic with its own series, or the sum of all others.
@@ -48,9 +48,9 @@ pub(super) fn topics(page: &mut Page, rows: &[TopicRow<'_>]) {
 }
 
 /// The request durations of Produce, Fetch and each other API that has been used.
-pub(super) fn used_apis(collector: &Collector) -> impl Iterator<Item = (ApiId, Distribution)> {
+pub(super) fn used_apis(collector: &Collector) -> impl Iterator<Item = (ApiKey, Distribution)> {
     let all = SERVED_APIS.iter().map(|api| (api.key, collector.durations(api.key)));
-    all.filter(|(api, it)| matches!(api, ApiId::Produce | ApiId::Fetch) || it.count() > 0)
+    all.filter(|(api, it)| matches!(api, ApiKey::Produce | ApiKey::Fetch) || it.count() > 0)
 }
 
 /// The count of each error that has occurred, with the API under the label `api_label`.

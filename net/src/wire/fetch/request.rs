@@ -6,7 +6,7 @@ use millrace_engine::types::TopicId;
 
 use super::FetchResponse;
 use crate::wire::{
-    Cursor, Decode, DecodeError, Element, Field, Grouped, Message, Request, Sink, message_api,
+    ApiKey, Cursor, Decode, DecodeError, Element, Field, Grouped, Message, Request, Sink,
 };
 
 const LOG_START_OFFSET_SINCE: i16 = 5;
@@ -138,7 +138,7 @@ impl<'a> FetchRequest<'a> {
 }
 
 impl Message for FetchRequest<'_> {
-    message_api!(Fetch);
+    const API: ApiKey = ApiKey::Fetch;
 
     fn write<S: Sink>(&self, out: &mut S, version: i16) {
         if version < REPLICA_STATE_SINCE {

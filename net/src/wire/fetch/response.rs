@@ -3,8 +3,8 @@
 use millrace_engine::io::buf::Chain;
 
 use crate::wire::{
-    Cursor, Decode, DecodeError, Element, ErrorCode, Field, Grouped, LeaderIdAndEpoch, List,
-    Message, NodeEndpoint, Sink, message_api,
+    ApiKey, Cursor, Decode, DecodeError, Element, ErrorCode, Field, Grouped, LeaderIdAndEpoch,
+    List, Message, NodeEndpoint, Sink,
 };
 
 const LOG_START_OFFSET_SINCE: i16 = 5;
@@ -60,7 +60,7 @@ impl<'a> Decode<'a> for FetchResponse<'a> {
 }
 
 impl Message for FetchResponse<'_> {
-    message_api!(Fetch);
+    const API: ApiKey = ApiKey::Fetch;
 
     fn write<S: Sink>(&self, out: &mut S, version: i16) {
         out.i32(self.throttle_time_ms);

@@ -1,7 +1,7 @@
 use millrace_engine::io::buf::{Chain, Slice};
 
 use super::*;
-use crate::wire::response_correlation_id;
+use crate::wire::read_response_header;
 
 fn frame(key: i16, version: i16, rest: &[u8]) -> Chain {
     let mut bytes = key.to_be_bytes().to_vec();
@@ -44,6 +44,7 @@ fn what_is_not_served_is_refused_before_its_body() {
     assert_eq!(refused(0, 2), unsupported(ApiKey::Produce, 2));
     assert_eq!(refused(0, 14), unsupported(ApiKey::Produce, 14));
     assert_eq!(refused(1, 3), unsupported(ApiKey::Fetch, 3));
+    assert_eq!(refused(78, 0), unsupported(ApiKey::ShareFetch, 0));
     assert_eq!(refused(3, -1), unsupported(ApiKey::Metadata, -1));
 }
 
@@ -62,7 +63,7 @@ fn only_api_versions_keeps_the_old_response_header() {
     let chain = Chain::from(Slice::copy_of(&[0, 0, 0, 7, 0, 0x42]));
     let body = |key, version| {
         let mut cursor = Cursor::new(&chain);
-        response_correlation_id(&mut cursor, key, version).expect("well formed");
+        read_response_header(&mut cursor, key, version).expect("well formed");
         cursor.remaining()
     };
     assert_eq!(body(ApiKey::ApiVersions, 3), 2);

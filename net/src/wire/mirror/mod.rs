@@ -34,7 +34,7 @@ macro_rules! private_api {
     };
     ($key:ident: $message:ty) => {
         impl $crate::wire::Message for $message {
-            $crate::wire::message_api!($key);
+            const API: $crate::wire::ApiKey = $crate::wire::ApiKey::$key;
 
             fn write<S: $crate::wire::Sink>(&self, out: &mut S, _: i16) {
                 self.put(out);

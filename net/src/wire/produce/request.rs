@@ -6,7 +6,7 @@ use millrace_engine::io::buf::Chain;
 
 use super::ProduceResponse;
 use crate::wire::{
-    Cursor, Decode, DecodeError, Element, Field, Grouped, Message, Request, Sink, message_api,
+    ApiKey, Cursor, Decode, DecodeError, Element, Field, Grouped, Message, Request, Sink,
 };
 
 /// A Produce request. Neither order nor uniqueness of its partitions is checked.
@@ -37,7 +37,7 @@ impl<'a> Decode<'a> for ProduceRequest<'a> {
 }
 
 impl Message for ProduceRequest<'_> {
-    message_api!(Produce);
+    const API: ApiKey = ApiKey::Produce;
 
     fn write<S: Sink>(&self, out: &mut S, version: i16) {
         out.nullable_string(self.transactional_id.as_deref());

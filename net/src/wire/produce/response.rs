@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use crate::wire::{
-    Cursor, Decode, DecodeError, Element, ErrorCode, Field, Grouped, LeaderIdAndEpoch, List,
-    Message, NodeEndpoint, Sink, message_api,
+    ApiKey, Cursor, Decode, DecodeError, Element, ErrorCode, Field, Grouped, LeaderIdAndEpoch,
+    List, Message, NodeEndpoint, Sink,
 };
 
 const LOG_START_OFFSET_SINCE: i16 = 5;
@@ -42,7 +42,7 @@ impl<'a> Decode<'a> for ProduceResponse<'a> {
 }
 
 impl Message for ProduceResponse<'_> {
-    message_api!(Produce);
+    const API: ApiKey = ApiKey::Produce;
 
     fn write<S: Sink>(&self, out: &mut S, version: i16) {
         self.topics.write(out, version);

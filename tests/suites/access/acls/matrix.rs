@@ -22,7 +22,7 @@ use millrace_engine::acl::{
 use millrace_net::{
     handler::{Permission, ROWS, Row},
     wire::{
-        ApiId, SERVED_APIS,
+        ApiKey, SERVED_APIS,
         typed::{create_acls::AclCreation, find_coordinator::FindCoordinatorRequest},
     },
 };
@@ -55,21 +55,21 @@ pub(super) type Grant = (Operation, ResourceType);
 type Users = BTreeMap<String, Vec<AclCreation>>;
 
 /// The permission of a row, and those for the further resources that its request names.
-fn needs(row: &Row<ApiId>) -> Vec<Grant> {
+fn needs(row: &Row) -> Vec<Grant> {
     let Permission::To(operation, kind) = row.permission else { return Vec::new() };
     let further: &[Grant] = match row.api_key {
-        ApiId::OffsetCommit | ApiId::OffsetDelete | ApiId::ShareFetch => &[(Read, Topic)],
-        ApiId::OffsetFetch | ApiId::ConsumerGroupHeartbeat | ApiId::ConsumerGroupDescribe => {
+        ApiKey::OffsetCommit | ApiKey::OffsetDelete | ApiKey::ShareFetch => &[(Read, Topic)],
+        ApiKey::OffsetFetch | ApiKey::ConsumerGroupHeartbeat | ApiKey::ConsumerGroupDescribe => {
             &[(Describe, Topic)]
         }
-        ApiId::ShareGroupHeartbeat
-        | ApiId::ShareGroupDescribe
-        | ApiId::DescribeShareGroupOffsets => &[(Describe, Topic)],
-        ApiId::AlterShareGroupOffsets | ApiId::DeleteShareGroupOffsets => &[(Read, Topic)],
-        ApiId::AddPartitionsToTxn => &[(Write, Topic)],
-        ApiId::StreamsGroupHeartbeat | ApiId::StreamsGroupDescribe => &[(Describe, Topic)],
-        ApiId::AddOffsetsToTxn => &[(Read, Group)],
-        ApiId::TxnOffsetCommit => &[(Read, Group), (Read, Topic)],
+        ApiKey::ShareGroupHeartbeat
+        | ApiKey::ShareGroupDescribe
+        | ApiKey::DescribeShareGroupOffsets => &[(Describe, Topic)],
+        ApiKey::AlterShareGroupOffsets | ApiKey::DeleteShareGroupOffsets => &[(Read, Topic)],
+        ApiKey::AddPartitionsToTxn => &[(Write, Topic)],
+        ApiKey::StreamsGroupHeartbeat | ApiKey::StreamsGroupDescribe => &[(Describe, Topic)],
+        ApiKey::AddOffsetsToTxn => &[(Read, Group)],
+        ApiKey::TxnOffsetCommit => &[(Read, Group), (Read, Topic)],
         _ => &[],
     };
     [&[(operation, kind)], further].concat()
@@ -153,7 +153,7 @@ impl Run {
         }
     }
 
-    fn row(&mut self, stage: &mut Stage, row: &Row<ApiId>) {
+    fn row(&mut self, stage: &mut Stage, row: &Row) {
         let key = row.api_key;
         let exchange = Exchange::of(key).unwrap_or_else(|| panic!("{key:?} has no exchange"));
         let versions: Vec<_> = (0..=key.api().max).filter(|it| key.serves(*it)).collect();
@@ -161,7 +161,7 @@ impl Run {
             let request = (exchange.request)(stage, version);
             let response = match key {
                 // On a user's connection, these would begin a new login.
-                ApiId::SaslHandshake | ApiId::SaslAuthenticate => {
+                ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => {
                     stage.send(&request).expect("a response")
                 }
                 _ => client.send(&request),

@@ -16,7 +16,7 @@ use millrace_engine::{
     io::buf::{Chain, Pool, Slice},
 };
 use millrace_net::wire::{
-    ApiHeader, Encoder, ErrorCode, Request,
+    Encoder, ErrorCode, Request, RequestHeader,
     typed::{
         create_acls::{AclCreation, CreateAclsRequest},
         sasl_authenticate::SaslAuthenticateRequest,
@@ -119,9 +119,8 @@ impl Client {
     }
 
     fn exchange<R: Request>(&mut self, version: i16, request: &R) -> Chain {
-        let header = ApiHeader { key: R::API, version, correlation_id: 1, client_id: None };
-        let frame =
-            Encoder::new(Pool::new(1 << 20)).request_with(&header, request).expect("a request");
+        let header = RequestHeader { key: R::API, version, correlation_id: 1, client_id: None };
+        let frame = Encoder::new(Pool::new(1 << 20)).request(&header, request).expect("a request");
         self.send(&frame.to_vec())
     }
 

@@ -1,6 +1,6 @@
 //! A connection keeps its TLS session, its user and the order of its requests when it moves.
 
-use millrace_net::wire::ApiId;
+use millrace_net::wire::ApiKey;
 use millrace_tests::{
     cluster::eventually,
     cluster_records::batch,
@@ -47,7 +47,7 @@ fn numbered_records_arrive_once_and_in_order() {
                 let batch =
                     batch((producer, if producer < 0 { -1 } else { number }), &[("", &value)]);
                 wire::request(
-                    ApiId::Produce.code(),
+                    ApiKey::Produce.code(),
                     7,
                     number,
                     &wire::produce_body("orders", 0, &batch),
@@ -67,7 +67,7 @@ fn numbered_records_arrive_once_and_in_order() {
     }
     let denied = wire::produce_body("secret", 0, &wire::one_record_batch(b"value"));
     assert!(
-        wire::produced_at(&client.call(ApiId::Produce, 7, &denied).expect("a response")).is_err()
+        wire::produced_at(&client.call(ApiKey::Produce, 7, &denied).expect("a response")).is_err()
     );
 }
 

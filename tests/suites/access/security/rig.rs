@@ -7,7 +7,7 @@ use std::{
 
 use millrace_net::{
     security::{ClientSecurity, tls::Session},
-    wire::ApiId,
+    wire::ApiKey,
 };
 use millrace_tests::{
     cluster::{Cluster, Node, eventually},
@@ -175,30 +175,30 @@ impl Client {
         self.read(length as usize)
     }
 
-    pub fn call(&mut self, key: ApiId, version: i16, body: &[u8]) -> Result<Vec<u8>, String> {
+    pub fn call(&mut self, key: ApiKey, version: i16, body: &[u8]) -> Result<Vec<u8>, String> {
         self.send(&wire::request(key.code(), version, 1, body));
         Ok(self.frame()?.split_off(4))
     }
 
     pub fn metadata(&mut self) -> Result<(), String> {
-        self.call(ApiId::Metadata, 1, &[0; 4]).map(drop)
+        self.call(ApiKey::Metadata, 1, &[0; 4]).map(drop)
     }
 
     /// Appends a record to the topic "orders", and returns its offset.
     pub fn produce(&mut self, value: &[u8]) -> Result<i64, String> {
         let body = wire::produce_body("orders", 0, &wire::one_record_batch(value));
-        wire::produced_at(&self.call(ApiId::Produce, 7, &body)?).map_err(|it| it.to_string())
+        wire::produced_at(&self.call(ApiKey::Produce, 7, &body)?).map_err(|it| it.to_string())
     }
 
     pub fn handshake(&mut self, version: i16, mechanism: &str) -> Result<(), String> {
         let mut body = Writer::default();
-        let response = self.call(ApiId::SaslHandshake, version, &body.string(mechanism).bytes)?;
+        let response = self.call(ApiKey::SaslHandshake, version, &body.string(mechanism).bytes)?;
         if response[..2] == [0, 0] { Ok(()) } else { Err(format!("error {}", response[1])) }
     }
 
     /// The server's message and the lifetime of the session, or the error message.
     pub fn authenticate(&mut self, message: &[u8]) -> Result<(Vec<u8>, i64), String> {
-        let response = self.call(ApiId::SaslAuthenticate, 1, &with_length(message))?;
+        let response = self.call(ApiKey::SaslAuthenticate, 1, &with_length(message))?;
         if response[..2] != [0, 0] {
             return Err(Reader::new(&response[2..]).string().expect("a message"));
         }

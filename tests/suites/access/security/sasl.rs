@@ -8,7 +8,7 @@ use std::{
 };
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
-use millrace_net::{handler::ROWS, security::ClientSecurity, wire::ApiId};
+use millrace_net::{handler::ROWS, security::ClientSecurity, wire::ApiKey};
 use millrace_tests::{cluster::eventually, pki::TokenIssuer, wire};
 
 use super::rig::{
@@ -38,7 +38,7 @@ fn each_mechanism_takes_the_right_password_only() {
         }
     }
     let mut client = rig.connect(&[]).expect("TLS");
-    client.call(ApiId::ApiVersions, 0, &[]).expect("allowed before a login");
+    client.call(ApiKey::ApiVersions, 0, &[]).expect("allowed before a login");
     assert_eq!(client.log_in("PLAIN", "app", "hunter2-app"), Ok(0));
     assert_fails(client.produce(b"a"), "29");
     assert_fails(rig.connect(&[]).expect("TLS").handshake(1, "GSSAPI"), "error 33");
@@ -52,12 +52,12 @@ fn nothing_is_served_before_a_login() {
     let mut rig = Rig::start("SASL_PLAINTEXT", &PLAIN);
     rig.run("topics create --topic orders", "").expect("created");
     let produce = wire::produce_body("orders", 0, &wire::one_record_batch(b"a"));
-    let early = [ApiId::ApiVersions, ApiId::SaslHandshake];
+    let early = [ApiKey::ApiVersions, ApiKey::SaslHandshake];
     for key in ROWS.iter().map(|row| row.api_key).filter(|key| !early.contains(key)) {
         assert_fails(Client::plain(rig.secure).call(key, 1, &[0; 4]), CLOSED);
     }
     assert_fails(Client::plain(rig.secure).produce(b"a"), CLOSED);
-    let wrong = wire::request(ApiId::SaslAuthenticate.code(), 1, 1, &with_length(b"\0admin\0no"));
+    let wrong = wire::request(ApiKey::SaslAuthenticate.code(), 1, 1, &with_length(b"\0admin\0no"));
     for before in [Vec::new(), wrong] {
         let mut client = Client::plain(rig.secure);
         client.handshake(1, "PLAIN").expect("enabled");

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use millrace_net::wire::ApiId;
+use millrace_net::wire::ApiKey;
 use millrace_tests::{
     cluster::eventually,
     wire::{self, Connection, Writer},
@@ -17,7 +17,7 @@ pub fn waiting_fetch() -> Vec<u8> {
     let mut body = Writer::default();
     body.i32(-1).i32(60_000).i32(1).i32(1 << 20).u8(0);
     body.i32(1).string("orders").i32(1).i32(0).i64(0).i32(1 << 20);
-    wire::request(ApiId::Fetch.code(), 4, 1, &body.bytes)
+    wire::request(ApiKey::Fetch.code(), 4, 1, &body.bytes)
 }
 
 fn with_topic(settings: &[(&str, &str)]) -> (Rig, Connection) {
@@ -58,13 +58,13 @@ fn requests_that_are_queued_beyond_the_session_do_not_run() {
     eventually("the coordinator is loaded", || {
         let mut heartbeat = Writer::default();
         let body = &heartbeat.string("g").i32(1).string("m").bytes;
-        let response = other.call(ApiId::Heartbeat, 0, body).ok()?;
+        let response = other.call(ApiKey::Heartbeat, 0, body).ok()?;
         (response == [0, 25]).then_some(())
     });
-    let join = wire::request(ApiId::JoinGroup.code(), 0, 1, &join.bytes);
+    let join = wire::request(ApiKey::JoinGroup.code(), 0, 1, &join.bytes);
     let mut delete = Writer::default();
     let body = &delete.i32(1).string("orders").i32(60_000).bytes;
-    let delete = wire::request(ApiId::DeleteTopics.code(), 1, 2, body);
+    let delete = wire::request(ApiKey::DeleteTopics.code(), 1, 2, body);
     let mut client = send_and_expire(&rig, &[join, delete].concat());
     let responses = (0..2).take_while(|_| client.frame().is_ok()).count();
     assert!(responses < 2, "DeleteTopics has a response");

@@ -2,7 +2,7 @@
 
 use std::{fs, io::Write, path::Path};
 
-use millrace_net::wire::ApiId;
+use millrace_net::wire::ApiKey;
 use millrace_tests::{
     cluster::eventually,
     pki::{self, Authority},
@@ -24,7 +24,7 @@ fn large_records_cross_both_versions_and_a_changed_record_ends_the_connection() 
         let mut fetch = Writer::default();
         fetch.i32(-1).i32(100_000).i32(1).i32(1 << 20).u8(0);
         fetch.i32(1).string("orders").i32(1).i32(0).i64(offset).i32(1 << 20);
-        let response = client.call(ApiId::Fetch, 4, &fetch.bytes).expect("records");
+        let response = client.call(ApiKey::Fetch, 4, &fetch.bytes).expect("records");
         assert!(response[..response.len() - 1].ends_with(&value));
         client.socket.write_all(&[&[23, 3, 3, 0, 40], &[7; 40][..]].concat()).expect("open");
         assert_fails(client.frame(), "BadRecordMac");

@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 
 use millrace_engine::io::buf::{Pool, Slice};
 use millrace_net::wire::{
-    ApiHeader, Encoder, Request, typed::find_coordinator::FindCoordinatorRequest,
+    Encoder, Request, RequestHeader, typed::find_coordinator::FindCoordinatorRequest,
 };
 use millrace_tests::{
     cluster::eventually,
@@ -39,8 +39,9 @@ impl Pipeline {
 
     fn send<R: Request>(&mut self, version: i16, request: &R) {
         self.sent += 1;
-        let header = ApiHeader { key: R::API, version, correlation_id: self.sent, client_id: None };
-        let frame = Encoder::new(Pool::new(1 << 20)).request_with(&header, request);
+        let header =
+            RequestHeader { key: R::API, version, correlation_id: self.sent, client_id: None };
+        let frame = Encoder::new(Pool::new(1 << 20)).request(&header, request);
         self.link.send_raw(&frame.expect("a request").to_vec()).expect("the broker reads");
     }
 

@@ -7,7 +7,7 @@ use millrace_engine::{
     io::buf::{Chain, Pool, Slice},
 };
 use millrace_net::wire::{
-    ApiHeader, Encoder, ErrorCode, Request,
+    Encoder, ErrorCode, Request, RequestHeader,
     typed::{
         Uuid,
         metadata::{MetadataRequest, MetadataRequestTopic},
@@ -74,8 +74,8 @@ impl Consumer {
 
     fn send<R: Request>(&mut self, request: &R) {
         let client_id = Some("worker".into());
-        let header = ApiHeader { key: R::API, version: 2, correlation_id: 1, client_id };
-        let frame = Encoder::new(Pool::new(1 << 20)).request_with(&header, request);
+        let header = RequestHeader { key: R::API, version: 2, correlation_id: 1, client_id };
+        let frame = Encoder::new(Pool::new(1 << 20)).request(&header, request);
         self.connection.send_raw(&frame.expect("a request").to_vec()).expect("sent");
         self.request.share_session_epoch += 1;
     }

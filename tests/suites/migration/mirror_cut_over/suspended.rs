@@ -10,7 +10,7 @@ use std::{
 
 use millrace_net::{
     client::{admin::GroupKind, group::Committed},
-    wire::ApiId,
+    wire::ApiKey,
 };
 use millrace_tests::{
     broker::{Broker, Options},
@@ -25,7 +25,7 @@ use super::{
 const GROUP: &str = "latecomers";
 
 /// The API whose next request about the group is taken, and where to put that request.
-type Trap = Mutex<Option<(ApiId, mpsc::SyncSender<Vec<u8>>)>>;
+type Trap = Mutex<Option<(ApiKey, mpsc::SyncSender<Vec<u8>>)>>;
 
 fn relay(mut client: TcpStream, upstream: SocketAddr, trap: &Trap) -> io::Result<()> {
     let mut broker = TcpStream::connect(upstream)?;
@@ -33,7 +33,7 @@ fn relay(mut client: TcpStream, upstream: SocketAddr, trap: &Trap) -> io::Result
     loop {
         let request = read_frame(&mut client)?;
         let names_group = request.windows(GROUP.len()).any(|it| it == GROUP.as_bytes());
-        let is_wanted = |api: ApiId| names_group && request[..2] == api.code().to_be_bytes();
+        let is_wanted = |api: ApiKey| names_group && request[..2] == api.code().to_be_bytes();
         if let Some((_, taken)) = trap.lock().expect("no panic").take_if(|it| is_wanted(it.0)) {
             return taken.send(request).map_err(io::Error::other);
         }
@@ -51,7 +51,7 @@ fn set(side: &Side, kind: GroupKind, offset: i64) {
     assert_eq!(failed, Ok([].into()));
 }
 
-fn assert_refused_after_the_cut_over(api: ApiId, kind: GroupKind, is_deletion: bool) {
+fn assert_refused_after_the_cut_over(api: ApiKey, kind: GroupKind, is_deletion: bool) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let proxy = listener.local_addr().expect("bound");
     let target = Broker::start(Options { advertised_port: Some(proxy.port()), ..options() });
@@ -86,20 +86,20 @@ fn assert_refused_after_the_cut_over(api: ApiId, kind: GroupKind, is_deletion: b
 
 #[test]
 fn a_change_of_offsets_that_arrives_after_the_cut_over_is_refused() {
-    assert_refused_after_the_cut_over(ApiId::OffsetCommit, GroupKind::Consumer, false);
+    assert_refused_after_the_cut_over(ApiKey::OffsetCommit, GroupKind::Consumer, false);
 }
 
 #[test]
 fn a_deletion_of_offsets_that_arrives_after_the_cut_over_is_refused() {
-    assert_refused_after_the_cut_over(ApiId::OffsetDelete, GroupKind::Consumer, true);
+    assert_refused_after_the_cut_over(ApiKey::OffsetDelete, GroupKind::Consumer, true);
 }
 
 #[test]
 fn a_change_of_share_offsets_that_arrives_after_the_cut_over_is_refused() {
-    assert_refused_after_the_cut_over(ApiId::AlterShareGroupOffsets, GroupKind::Share, false);
+    assert_refused_after_the_cut_over(ApiKey::AlterShareGroupOffsets, GroupKind::Share, false);
 }
 
 #[test]
 fn a_deletion_of_share_offsets_that_arrives_after_the_cut_over_is_refused() {
-    assert_refused_after_the_cut_over(ApiId::DeleteShareGroupOffsets, GroupKind::Share, true);
+    assert_refused_after_the_cut_over(ApiKey::DeleteShareGroupOffsets, GroupKind::Share, true);
 }

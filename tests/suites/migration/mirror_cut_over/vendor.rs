@@ -9,7 +9,7 @@ use std::{
 
 use millrace_engine::io::buf::{Chain, Pool, Slice};
 use millrace_net::wire::{
-    ApiId, ApiKey, Cursor, Decode, Encoder, ErrorCode, RequestHeader,
+    ApiKey, Cursor, Decode, Encoder, ErrorCode, RequestHeader,
     typed::{
         describe_configs::DescribeConfigsResponse,
         incremental_alter_configs::{
@@ -206,10 +206,10 @@ impl Rules {
 /// Gives some APIs an unknown key. Each entry has seven bytes, and follows the count.
 fn without_newer_apis(frame: &[u8]) -> Vec<u8> {
     let newer = [
-        ApiId::DescribeClientQuotas,
-        ApiId::DescribeCluster,
-        ApiId::ListTransactions,
-        ApiId::ListConfigResources,
+        ApiKey::DescribeClientQuotas,
+        ApiKey::DescribeCluster,
+        ApiKey::ListTransactions,
+        ApiKey::ListConfigResources,
     ];
     let (mut frame, count) = (frame.to_vec(), usize::from(frame[6]).saturating_sub(1));
     for entry in frame[7..].as_chunks_mut::<7>().0.iter_mut().take(count) {

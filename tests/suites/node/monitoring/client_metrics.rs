@@ -7,7 +7,7 @@ use millrace_engine::{
     io::buf::{Chain, Pool, Slice},
 };
 use millrace_net::wire::{
-    ApiHeader, ApiId, Encoder, ErrorCode, Request,
+    ApiKey, Encoder, ErrorCode, Request, RequestHeader,
     typed::{
         get_telemetry_subscriptions::{
             GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
@@ -166,8 +166,12 @@ fn series_are_limited_and_bad_pushes_get_their_errors() {
 
     let (mut connection, mut request) =
         (Connection::open(at).expect("it listens"), push_of(at, vec![]));
-    let header =
-        ApiHeader { key: ApiId::PushTelemetry, version: 0, correlation_id: 1, client_id: None };
+    let header = RequestHeader {
+        key: ApiKey::PushTelemetry,
+        version: 0,
+        correlation_id: 1,
+        client_id: None,
+    };
     for (is_last, error) in [
         (false, ErrorCode::None),
         (false, ErrorCode::ThrottlingQuotaExceeded),
@@ -175,7 +179,7 @@ fn series_are_limited_and_bad_pushes_get_their_errors() {
         (true, ErrorCode::InvalidRequest),
     ] {
         request.terminating = is_last;
-        let frame = Encoder::new(Pool::new(1 << 20)).request_with(&header, &request);
+        let frame = Encoder::new(Pool::new(1 << 20)).request(&header, &request);
         let mut frame = frame.expect("a request").to_vec();
         // Older releases of librdkafka send null for an empty payload.
         *frame.iter_mut().nth_back(1).expect("the payload's length") = 0;

@@ -12,7 +12,7 @@ use millrace_engine::{
     io::buf::{Chain, Pool, Slice},
 };
 use millrace_net::wire::{
-    ApiHeader, Encoder, ErrorCode, Grouped, Item, Message, Request, Topic,
+    Encoder, ErrorCode, Grouped, Item, Message, Request, RequestHeader, Topic,
     fetch::{FetchPartition, FetchRequest, FetchSession, PartitionData},
 };
 use millrace_tests::wire::Connection;
@@ -122,13 +122,13 @@ impl Consumer {
             forgotten: Grouped::Values { topics: &dropped, partitions: &indexes },
             ..FetchRequest::default()
         };
-        let header = ApiHeader {
+        let header = RequestHeader {
             key: FetchRequest::API,
             version: VERSION,
             correlation_id: 1,
             client_id: None,
         };
-        let frame = Encoder::new(Pool::new(1 << 20)).request_with(&header, &request);
+        let frame = Encoder::new(Pool::new(1 << 20)).request(&header, &request);
         self.connection.send_raw(&frame.expect("a request").to_vec()).expect("sent");
         self.fetches += 1;
     }

@@ -96,7 +96,8 @@ impl Surveyor {
     }
 
     fn connect(&self, address: String) -> Result<Admin> {
-        let config = ClientConfig { bootstrap_servers: address, ..self.config.clone() };
+        let mut config = self.config.clone();
+        config.bootstrap_servers = address;
         Admin::connect_secured(config, &self.security)
     }
 

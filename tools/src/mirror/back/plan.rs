@@ -10,7 +10,7 @@ use millrace_net::{
         consumer::RecordView,
         error::{ClientError, Result},
     },
-    wire::ApiId,
+    wire::ApiKey,
 };
 
 use crate::{
@@ -110,7 +110,7 @@ fn check_permissions(kafka: &mut Admin, names: &[&str], facts: &Facts) -> Outcom
 
 fn check_replicas(kafka: &mut Admin, names: &[&str]) -> Outcome {
     // Newer releases need no more replicas than a partition has.
-    let is_capped = kafka.supports_api(ApiId::DescribeTopicPartitions)?;
+    let is_capped = kafka.supports(ApiKey::DescribeTopicPartitions)?;
     let (minimums, mut short) = (kafka.topic_configs(names, Some(&[MIN_ISR]), None)?, Vec::new());
     for (name, topic) in kafka.fresh_metadata(Some(names))?.topics {
         let entries = minimums.get(&name).and_then(|it| it.as_deref().ok()).unwrap_or_default();

@@ -15,7 +15,7 @@ use millrace_net::{
         error::Result,
         group::Partitions,
     },
-    wire::{ApiId, ErrorCode},
+    wire::{ApiKey, ErrorCode},
 };
 
 use super::topics::{FORCED, Topics, is_copy, note_key};
@@ -131,7 +131,7 @@ impl Fence {
     /// Whether a follower stops at a batch that its leader took before the fence (KAFKA-9617).
     /// Kafka 2.6 fixed that, and added the API.
     pub fn hits_followers(self, source: &mut Admin) -> Result<bool> {
-        Ok(self == Self::SizeLimit && !source.supports_api(ApiId::DescribeClientQuotas)?)
+        Ok(self == Self::SizeLimit && !source.supports(ApiKey::DescribeClientQuotas)?)
     }
 
     /// Tries the fence without changing anything.
@@ -331,8 +331,8 @@ pub fn original_limit<'a>(notes: &'a Notes, topic: &str) -> Option<&'a str> {
 
 fn may_have_transactions(source: &mut Admin) -> Result<bool> {
     const LOG: &str = "__transaction_state";
-    let has_list = source.supports_api(ApiId::ListTransactions)?;
-    if !has_list && !source.supports_api(ApiId::DescribeCluster)? {
+    let has_list = source.supports(ApiKey::ListTransactions)?;
+    if !has_list && !source.supports(ApiKey::DescribeCluster)? {
         // Kafka before 2.8 creates the topic if it is asked for by name. An ACL can hide it.
         let acls = source.describe_acls(&AclFilter::default());
         return Ok(!acls.is_err_and(|it| it.code() == ErrorCode::SecurityDisabled)

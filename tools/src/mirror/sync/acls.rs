@@ -13,7 +13,7 @@ use millrace_engine::{
 };
 use millrace_net::{
     client::{admin::Admin, error::Result},
-    wire::{ApiId, ErrorCode},
+    wire::{ApiKey, ErrorCode},
 };
 
 use super::{Policy, notes::Notes};
@@ -147,7 +147,7 @@ pub(super) fn list(admin: &mut Admin) -> Result<Option<BTreeSet<Acl>>> {
 
 /// As [`list`], for those that `filter` selects.
 pub(super) fn matching(admin: &mut Admin, filter: &Filter) -> Result<Option<BTreeSet<Acl>>> {
-    if !admin.supports_api(ApiId::DescribeAcls)? {
+    if !admin.supports(ApiKey::DescribeAcls)? {
         return Ok(None);
     }
     match admin.describe_acls(filter) {

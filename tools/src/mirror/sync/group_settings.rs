@@ -9,7 +9,7 @@ use millrace_net::{
         error::{ClientError, Result},
         links::Links,
     },
-    wire::{ApiId, ErrorCode, typed::list_config_resources::ListConfigResourcesRequest},
+    wire::{ApiKey, ErrorCode, typed::list_config_resources::ListConfigResourcesRequest},
 };
 
 use super::{
@@ -77,7 +77,7 @@ pub fn warnings(
 ) -> Result<Vec<String>> {
     let (mut lines, listed) = (Vec::new(), configured(links)?);
     // Group settings came with the new consumer protocol.
-    if listed.is_none() && from.supports_api(ApiId::ConsumerGroupHeartbeat)? {
+    if listed.is_none() && from.supports(ApiKey::ConsumerGroupHeartbeat)? {
         lines.push(CANNOT_LIST.to_owned());
     }
     let unstarted = Vec::from_iter(listed.iter().flatten().filter(|id| !theirs.contains_key(*id)));

@@ -8,7 +8,7 @@ use millrace_net::{
         admin::{Admin, QuotaEntity, QuotaKind, QuotaName},
         error::Result,
     },
-    wire::{ApiId, ErrorCode},
+    wire::{ApiKey, ErrorCode},
 };
 
 use super::{Policy, notes::Notes};
@@ -86,7 +86,7 @@ impl Changes {
 fn list(admin: &mut Admin) -> Result<BTreeMap<String, Quota>> {
     use QuotaKind::{ClientId, Ip, User};
     let mut quotas = BTreeMap::new();
-    if !admin.supports_api(ApiId::DescribeClientQuotas)? {
+    if !admin.supports(ApiKey::DescribeClientQuotas)? {
         return Ok(quotas);
     }
     for kinds in [&[User][..], &[ClientId], &[User, ClientId], &[Ip]] {

@@ -8,7 +8,7 @@ use millrace_net::{
         admin::{Admin, AlterOp, ConfigEntry, ConfigSource, Resource},
         error::Result,
     },
-    wire::ApiId,
+    wire::ApiKey,
 };
 
 use crate::mirror::replicas;
@@ -102,7 +102,7 @@ pub fn with_old_format(kafka: &mut Admin, topics: &[&str]) -> Result<BTreeSet<St
     let mut old = kafka.topic_configs(topics, Some(&[FORMAT]), None)?;
     old.retain(|_, it| it.iter().flatten().any(|entry| is_below(entry, FORMAT, [0, 11])));
     // Kafka 3 ignores the setting, unless its brokers speak an older protocol.
-    if !old.is_empty() && kafka.supports_api(ApiId::ListTransactions)? {
+    if !old.is_empty() && kafka.supports(ApiKey::ListTransactions)? {
         const PROTOCOL: &str = "inter.broker.protocol.version";
         let broker = kafka.metadata(Some(&[]))?.brokers.into_keys().next().unwrap_or_default();
         let entries = kafka.describe_configs(&Resource::Broker(broker), Some(&[PROTOCOL]));

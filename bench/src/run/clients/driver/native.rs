@@ -51,9 +51,7 @@ pub fn producer(Equipment { job, records, .. }: Equipment<'_>, number: u32) -> R
     }
     let config = job.scenario.producer(&job.servers)?;
     let security = job.scenario.producer_security().build()?;
-    let level = job.scenario.compression_level(&config)?;
     let mut producer = DirectProducer::connect_secured(config, &job.topics_of(number), &security)?;
-    producer.set_compression_level(level);
     producer.set_batching(job.scenario.batching()?);
     Ok(Writer {
         producer,
@@ -106,7 +104,7 @@ impl Writer {
             Some(own) => own.record(ticket.0),
             None => self.stamper.record(ticket.0),
         };
-        self.producer.offer_with_headers(now, key, value, &headers, ticket)
+        self.producer.offer(now, key, value, &headers, ticket)
     }
 
     /// Sees to the sockets from `now` until it is `due`; returns the time.

@@ -45,9 +45,7 @@ pub fn producer(Equipment { job, records, .. }: Equipment<'_>, number: u32) -> R
     let limits = CommitAfter::new(scenario.transaction_records, scenario.transaction_duration_ms);
     let config = scenario.producer(&job.servers)?;
     let (security, topics) = (scenario.producer_security().build()?, job.topics_of(number));
-    let level = scenario.compression_level(&config)?;
     let committer = Committer::connect(config, &transactions, &security, limits, &topics)?;
-    committer.producer().set_compression_level(level);
     committer.producer().set_batching(scenario.batching()?);
     Ok(Writer {
         committer,

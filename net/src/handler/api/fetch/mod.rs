@@ -129,7 +129,7 @@ fn conclude(
         }
         SessionUse::Next(active) => {
             let mut partitions = active.partitions().expect("this fetch is still the active one");
-            partitions.choose_news_among(&tags, &mut answers);
+            partitions.choose_news(&tags, &mut answers);
             let topics = partitions.topics_of_news();
             respond(call, told_ms, ErrorCode::None, active.session_id(), &topics, &answers)
         }

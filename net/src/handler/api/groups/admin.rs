@@ -17,7 +17,7 @@ use super::{Broker, ask, bytes, code_of_group_refusal, gather::gather};
 use crate::{
     handler::shared::{Guard, Peer, ResourceType, Steps, fan_out, filled},
     wire::{
-        ApiId, ErrorCode, coverage, list_version,
+        ApiKey, ErrorCode, coverage, list_version,
         typed::{
             StrBytes,
             delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse},
@@ -51,7 +51,7 @@ pub(in crate::handler) async fn describe_groups(
     let described = groups.iter().zip(outcomes);
     let described = described.map(|(group, outcome)| describe(version, group, outcome));
     let image = broker.image();
-    let guard = Guard::new(&image, peer, ApiId::DescribeGroups);
+    let guard = Guard::new(&image, peer, ApiKey::DescribeGroups);
     let with_operations = described.map(|mut group| {
         let is_asked = request.include_authorized_operations && group.error_code == 0;
         group.authorized_operations =
@@ -144,7 +144,7 @@ pub(in crate::handler) async fn list_groups(
     let list = |it: &TopicPartition| group_list::read(&broker.shard, *it, is_wanted.clone());
     let (outcomes, _permit) = gather(&broker.describing, &coordinators, list).await;
     let image = broker.image();
-    let guard = Guard::new(&image, peer, ApiId::ListGroups);
+    let guard = Guard::new(&image, peer, ApiKey::ListGroups);
     let sees = |resource: Resource<'_>| guard.allows(Operation::Describe, resource);
     let sees_all = sees(Resource::CLUSTER);
     let count = outcomes.iter().flatten().flatten().map(Vec::len).sum();

@@ -17,7 +17,7 @@ use super::{Broker, admin::once, ask, code_of_group_refusal, gather::gather, not
 use crate::{
     handler::shared::{Guard, Peer, ResourceType, Steps, call, filled},
     wire::{
-        ApiId, ErrorCode,
+        ApiKey, ErrorCode,
         typed::{
             consumer_group_describe::{
                 self as describe, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
@@ -200,7 +200,7 @@ pub(in crate::handler) async fn consumer_group_describe(
     let image = broker.image();
     let described = groups.iter().zip(outcomes);
     let described = described.map(|(group, outcome)| describe_one(&image, group, outcome));
-    let guard = Guard::new(&image, peer, ApiId::ConsumerGroupDescribe);
+    let guard = Guard::new(&image, peer, ApiKey::ConsumerGroupDescribe);
     let with_operations = described.map(|mut group| {
         let is_asked = request.include_authorized_operations && group.error_code == 0;
         group.authorized_operations =

@@ -6,16 +6,16 @@
 
 use std::future::Future;
 
-use millrace_engine::group::call::{
-    Committed, Described, DescribedMember, GroupResponse, Listing, Refusal,
-    consumer::{DescribedConsumer, DescribedConsumers},
+use millrace_engine::{
+    group::call::{
+        Committed, Described, DescribedMember, GroupResponse, Listing, Refusal,
+        consumer::{DescribedConsumer, DescribedConsumers},
+    },
+    shard::semaphore::{Permit, Semaphore},
 };
 
 use crate::{
-    handler::shared::{
-        fan_out,
-        semaphore::{Permit, Semaphore},
-    },
+    handler::shared::fan_out,
     limits::{DESCRIBED_AT_ONCE_BYTES, DESCRIBED_BYTES_MAX},
     wire::typed::{
         consumer_group_describe, describe_groups::DescribedGroupMember, list_groups::ListedGroup,

@@ -25,7 +25,7 @@ use crate::{
         metadata_commands::enable_fixed_features,
     },
     wire::{
-        ApiId, ErrorCode,
+        ApiKey, ErrorCode,
         typed::{
             StrBytes,
             share_group_describe::{
@@ -167,7 +167,7 @@ pub(in crate::handler) async fn share_group_describe(
         async |id: &&str| ask_share(broker, id, filled!(Describe { group: (*id).into() })).await;
     let (outcomes, permit) = gather(&broker.describing, &ids, ask).await;
     let image = broker.image();
-    let guard = Guard::new(&image, peer, ApiId::ShareGroupDescribe);
+    let guard = Guard::new(&image, peer, ApiKey::ShareGroupDescribe);
     let is_asked = request.include_authorized_operations;
     let groups = ids.iter().zip(outcomes).map(|(&id, outcome)| match gathered(outcome) {
         Ok(group) => filled!(DescribedGroup {

@@ -5,13 +5,13 @@ use std::{any::Any, rc::Rc};
 
 use millrace_engine::{
     io::{Clock, Spawn, race},
-    shard::until_stored,
+    shard::{semaphore::Permit, until_stored},
     types::{PartitionIndex, TopicPartition},
 };
 
 use super::{Started, topic::StartedName};
 use crate::{
-    handler::shared::{Broker, semaphore::Permit},
+    handler::shared::Broker,
     limits::{UNAWAITED_REQUEST_MAX, VALIDATION_BYTES_MIN},
     recorder::Bottleneck,
 };

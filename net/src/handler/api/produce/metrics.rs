@@ -6,7 +6,7 @@ use super::{StartedName, StartedPartition, StartedTopic};
 use crate::{
     handler::shared::errors::code_of_failure,
     recorder::Recorder,
-    wire::{ApiId, ErrorCode},
+    wire::{ApiKey, ErrorCode},
 };
 
 /// Counts each batch for its topic, and each error. `missing` is the error of a batch without a
@@ -34,7 +34,7 @@ pub(super) fn record(
             (None, None) => Err(missing),
         };
         if let Err(code) = stored {
-            recorder.error(ApiId::Produce, code);
+            recorder.error(ApiKey::Produce, code);
         }
         if let StartedName::Known(topic) = name {
             recorder.produced(topic.id, stored.ok());

@@ -22,7 +22,7 @@ use crate::{
     },
     limits::MIRROR_BATCHES_AT_A_TIME,
     wire::{
-        ApiHeader, ApiId, Cursor, Decode, DecodeError, ErrorCode, InvalidRequest,
+        ApiKey, Cursor, Decode, DecodeError, ErrorCode, InvalidRequest, RequestHeader,
         mirror::{AppendPartition, AppendRequest, AppendResponse, AppendResult, VERSION},
     },
 };
@@ -64,8 +64,8 @@ pub(crate) async fn start(
     let report = |error| broker.report_invalid(peer, &InvalidRequest::of_frame(&frame, error));
     let (correlation_id, mut request) = request_of(&frame).map_err(report).ok()?;
     let (env, count) = (broker.shard.env(), request.partitions.len());
-    let allowed =
-        Guard::new(&broker.image(), peer, ApiId::Produce).require(ClusterAction, Resource::CLUSTER);
+    let allowed = Guard::new(&broker.image(), peer, ApiKey::Produce)
+        .require(ClusterAction, Resource::CLUSTER);
     let mut verdicts = match allowed {
         Ok(()) => check_quick_entries(broker, &request.partitions).await,
         Err(code) => vec![Err(failed(code, None)); count],
@@ -111,7 +111,7 @@ pub(crate) async fn start(
 
 fn request_of(frame: &Chain) -> Result<(i32, AppendRequest), DecodeError> {
     let mut body = Cursor::new(frame);
-    let header = ApiHeader::parse(&mut body)?;
+    let header = RequestHeader::read(&mut body)?;
     Ok((header.correlation_id, AppendRequest::read(body, header.version)?))
 }
 
@@ -260,7 +260,7 @@ impl Started {
             };
         });
         timeout.wait(fan_out::all(waits), self.deadline_ns).await;
-        partitions.iter().for_each(|it| broker.recorder.error(ApiId::Produce, it.error_code));
+        partitions.iter().for_each(|it| broker.recorder.error(ApiKey::Produce, it.error_code));
         let response = AppendResponse { partitions };
         broker.encoder.borrow_mut().response(VERSION, self.correlation_id, &response).ok()
     }

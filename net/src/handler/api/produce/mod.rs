@@ -43,7 +43,7 @@ use crate::{
     },
     limits::SHORT_RESPONSE_PARTITIONS_MAX,
     wire::{
-        ApiHeader, Cursor, Decode, DecodeError, ErrorCode, Grouped, InvalidRequest, List,
+        Cursor, Decode, DecodeError, ErrorCode, Grouped, InvalidRequest, List, RequestHeader,
         Topic as WireTopic,
         produce::{PartitionProduceResponse, ProduceRequest, ProduceResponse, RecordError},
     },
@@ -148,15 +148,15 @@ pub(crate) fn has_short_response(frame: &Chain) -> bool {
     })
 }
 
-fn request_of(frame: &Chain) -> Result<(ApiHeader<'_>, ProduceRequest<'_>), DecodeError> {
+fn request_of(frame: &Chain) -> Result<(RequestHeader<'_>, ProduceRequest<'_>), DecodeError> {
     let mut body = Cursor::new(frame);
-    let header = ApiHeader::parse(&mut body)?;
+    let header = RequestHeader::read(&mut body)?;
     let request = ProduceRequest::read(body, header.version)?;
     Ok((header, request))
 }
 
 impl Started {
-    fn new(header: &ApiHeader<'_>, request: &ProduceRequest<'_>) -> Self {
+    fn new(header: &RequestHeader<'_>, request: &ProduceRequest<'_>) -> Self {
         let count = request.topics.partitions();
         Self {
             version: header.version,

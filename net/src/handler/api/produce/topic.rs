@@ -8,7 +8,7 @@ use crate::{
     handler::shared::{
         Broker, Guard, Operation::Write, Peer, ResourceType, local_topics::LocalTopic,
     },
-    wire::{ApiId, ErrorCode, Topic as WireTopic, produce::PartitionProduceResponse},
+    wire::{ApiKey, ErrorCode, Topic as WireTopic, produce::PartitionProduceResponse},
 };
 
 /// The topic as the request named it, independent of the request's frame.
@@ -45,7 +45,7 @@ pub(super) fn find_topic(
     let image = broker.image();
     let is_named = topic.topic_id == TopicId::NONE;
     let known = if is_named { image.topic(&topic.name) } else { image.topic_by_id(topic.topic_id) };
-    let guard = Guard::new(&image, peer, ApiId::Produce);
+    let guard = Guard::new(&image, peer, ApiKey::Produce);
     let denial = guard.is_restricted().then(|| {
         let name = if is_named { Some(&*topic.name) } else { known.map(|known| &*known.name) };
         let id = transactional_id.map(|id| ResourceType::TransactionalId.named(id));

@@ -13,7 +13,7 @@ use crate::{
         leader_hints::{endpoints_of, leader_of},
     },
     wire::{
-        ApiId, ErrorCode,
+        ApiKey, ErrorCode,
         share::{ShareAcknowledgeResponse, ShareFetchResponse, ShareResponse, Status},
     },
 };
@@ -72,7 +72,7 @@ pub(super) fn encode<'a>(call: &Call<'a>, mut response: ShareResponse<'a>) -> Op
     let leaders = response.partitions.values().filter_map(|it| it.current_leader);
     response.endpoints = endpoints_of(broker, call.peer, leaders);
     let (version, id) = (header.version, header.correlation_id);
-    if header.key == ApiId::ShareFetch {
+    if header.key == ApiKey::ShareFetch {
         response.throttle_time_ms = call.quota.delivered(broker, call.peer, bytes);
         broker.encoder.borrow_mut().response(version, id, &ShareFetchResponse(response)).ok()
     } else {

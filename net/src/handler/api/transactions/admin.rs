@@ -21,7 +21,7 @@ use crate::{
     },
     limits::DESCRIBED_BYTES_MAX,
     wire::{
-        ApiId, EncodedList, ErrorCode, coverage,
+        ApiKey, EncodedList, ErrorCode, coverage,
         typed::{
             StrBytes,
             describe_transactions::{
@@ -134,7 +134,7 @@ async fn list(
     };
     let states: HashSet<_> = request.state_filters.iter().map(StrBytes::as_str).collect();
     let producers: HashSet<_> = request.producer_id_filters.iter().collect();
-    let (now_ms, guard) = (env.wall_ms(), Guard::new(&image, peer, ApiId::ListTransactions));
+    let (now_ms, guard) = (env.wall_ms(), Guard::new(&image, peer, ApiKey::ListTransactions));
     let is_wanted = |it: &Summary| {
         (states.is_empty() || states.contains(it.state.name()))
             && (producers.is_empty() || producers.contains(&it.producer.id.0))

@@ -38,7 +38,8 @@ pub struct Classic {
 impl Classic {
     /// One who will join `group`.
     pub fn new(group: &str, topic: Topic, interval: Duration) -> Self {
-        let config = GroupConfig { assignors: vec![Assignor::Range], ..GroupConfig::default() };
+        let mut config = GroupConfig::default();
+        config.assignors = vec![Assignor::Range];
         let member = Member::new(group, config, BTreeSet::from([Arc::from(topic.name)]));
         Self { group: group.to_owned(), topic, interval, member, partitions: 0 }
     }

@@ -10,7 +10,7 @@ use std::{
 };
 
 use clap::ValueEnum;
-use millrace_net::wire::{Api, ApiId, SERVED_APIS};
+use millrace_net::wire::{Api, SERVED_APIS};
 use millrace_tests::{install::Outcome, kafka};
 
 use crate::{
@@ -156,7 +156,7 @@ fn three_nodes(scores: &[Score]) -> String {
     .concat()
 }
 
-fn api_row(api: &Api<ApiId>) -> [String; 3] {
+fn api_row(api: &Api) -> [String; 3] {
     let first = (api.min..api.max).find(|version| api.key.serves(*version));
     let versions = first.map_or(api.max.to_string(), |first| format!("{first}-{}", api.max));
     [api.key.code().to_string(), format!("{:?}", api.key), versions]

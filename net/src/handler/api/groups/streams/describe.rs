@@ -18,7 +18,7 @@ use crate::{
         shared::{Broker, Guard, Peer, ResourceType, Steps, errors::code_of_group_refusal, filled},
     },
     wire::{
-        ApiId, ErrorCode,
+        ApiKey, ErrorCode,
         typed::streams_group_describe::{
             Assignment, DescribedGroup, Endpoint, KeyValue, Member, StreamsGroupDescribeRequest,
             StreamsGroupDescribeResponse, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
@@ -45,7 +45,7 @@ pub(in crate::handler) async fn describe(
     };
     let (outcomes, permit) = gather(&broker.describing, &ids, ask).await;
     let image = broker.image();
-    let guard = Guard::new(&image, peer, ApiId::StreamsGroupDescribe);
+    let guard = Guard::new(&image, peer, ApiKey::StreamsGroupDescribe);
     let groups = ids.iter().zip(outcomes).map(|(&id, outcome)| {
         let mut group = match outcome {
             Some(Ok(described)) => group(described),

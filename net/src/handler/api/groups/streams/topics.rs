@@ -16,7 +16,7 @@ use crate::{
     },
     limits::STREAMS_TOPIC_CREATION_WAIT_MS,
     wire::{
-        ApiId, ErrorCode,
+        ApiKey, ErrorCode,
         typed::create_topics::{CreatableTopic, CreatableTopicConfig},
     },
 };
@@ -31,7 +31,7 @@ pub(super) async fn create_missing(
 ) -> String {
     let (allowed, denied): (Vec<_>, Vec<_>) = {
         let image = broker.image();
-        let guard = Guard::new(&image, peer, ApiId::StreamsGroupHeartbeat);
+        let guard = Guard::new(&image, peer, ApiKey::StreamsGroupHeartbeat);
         topics.into_iter().map(creatable).partition(|topic| {
             guard.allows(Operation::Create, Resource::CLUSTER)
                 || guard.require(Operation::Create, ResourceType::Topic.named(&topic.name)).is_ok()
