@@ -59,9 +59,10 @@ fn with_units(text: &str) -> Option<Duration> {
 /// may not be negative, and its parts may not have signs.
 #[must_use]
 pub fn parse_iso_duration_ms(text: &str) -> Option<i64> {
-    // Java has no weeks, and a fraction only of seconds.
-    let is_java =
-        !text.contains(['w', 'W']) && (!text.contains(['.', ',']) || text.ends_with(['s', 'S']));
+    // Java has no years, months or weeks, and a fraction only of seconds.
+    let text = text.to_ascii_uppercase();
+    let is_java = !text.split('T').next()?.contains(['Y', 'M', 'W'])
+        && (!text.contains(['.', ',']) || text.ends_with('S'));
     let span = temporal::SpanParser::new().parse_span(text).ok().filter(|_| is_java)?;
     length(span)?.as_millis().try_into().ok()
 }

@@ -82,7 +82,7 @@ mod tests {
             assert_eq!(parse_duration(text), Ok(expected), "{text}");
         }
         let wrong = ["", "P", "PT", "P1H", "PT1D", "7D", "7", "PT5", "PT-5M", "P1DT"];
-        for text in wrong.into_iter().chain(["P1W", "P1M", "PT1.5H", "-PT5M", "5M", "1,000ms"]) {
+        for text in wrong.into_iter().chain(["P1W", "P0M1D", "PT1.5H", "-PT5M", "5M", "1,000ms"]) {
             assert!(parse_duration(text).is_err(), "{text}");
         }
     }
