@@ -275,6 +275,16 @@ fn client_settings_ignore_case_and_the_encoding_of_comments() {
 }
 
 #[test]
+fn produce_warns_of_a_byte_order_mark_and_sends_it() {
+    let broker = Broker::start(Options::default().with_shards(1));
+    done(&broker, &["topics", "create", "--topic", "marked", "--partitions", "1"], "");
+    let (_, said) = done_saying(&broker, &["produce", "--topic", "marked"], "\u{feff}a\nb\n");
+    assert!(said.contains("starts with a byte order mark"), "{said}");
+    let consume = ["consume", "--topic", "marked", "--from-beginning", "--exit-at-end"];
+    assert_eq!(done_saying(&broker, &consume, "").0, "\u{feff}a\nb\n");
+}
+
+#[test]
 fn a_file_that_is_too_large_or_is_not_text_is_refused() {
     let folder = fresh_folder("large");
     let path = folder.path().join("large.YAML");

@@ -56,6 +56,12 @@ impl Encoders {
         self.0[1].is_some() && line.trim_ascii().is_empty()
     }
 
+    /// Whether `line` starts with a byte order mark that would become a part of the record.
+    pub(super) fn keeps_mark(&self, line: &[u8]) -> bool {
+        self.0[1].is_none()
+            && matches!(line, [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
+    }
+
     /// The encoded key and value of the line `number`. `None` leaves a field as it is.
     pub fn encode(&self, fields: [Option<&[u8]>; 2], number: u64) -> Outcome<[Option<Vec<u8>>; 2]> {
         let encode = |at: usize, part: &str| {

@@ -150,6 +150,12 @@ impl Produce {
             if read == 0 || tally.is_denied() {
                 return Ok(());
             }
+            if sent == 0 && encoders.keeps_mark(&text) {
+                millrace_engine::notice!(
+                    "millrace: the input starts with a byte order mark, and its bytes are sent as \
+                     they are; if it is text, save it as UTF-8 without the mark"
+                );
+            }
             for line in self.line_end.split(&text) {
                 self.throttle(start, sent);
                 sent += 1;
