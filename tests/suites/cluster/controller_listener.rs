@@ -453,8 +453,9 @@ fn the_log_names_the_api_the_version_and_the_client_of_a_refused_request() {
             connection.send_raw(request).expect("sent");
             assert_eq!(connection.receive_frame().expect("no timeout"), None, "{expected}");
         }
-        let has_all =
-            |log: &String| log.matches("refused a connection from 127.0.0.1").count() == 3;
+        let has_all = |log: &String| {
+            log.matches("refused a connection from 127.0.0.1").count() == cases.len()
+        };
         let log = eventually("all are logged", || Some(broker.log()).filter(has_all));
         cases.iter().for_each(|(_, expected)| assert!(log.contains(expected), "{expected}: {log}"));
     }

@@ -19,12 +19,11 @@ use crate::{
         Shard,
         failure::Failure,
         messaging::{
-            frame::{Header, ReadCode, key_of},
+            frame::{Header, ReadCode, ReadMode, key_of},
             postbox::Waiter,
         },
         partition::reads::Reading,
         sync::join::{Join, Slot},
-        values::fetched::ReadMode,
     },
     types::{Offset, ProducerId, ShardId, TopicPartition},
 };

@@ -12,8 +12,8 @@ use crate::{
     meta::Image,
     shard::{
         failure::Failure,
+        messaging::frame::ReadMode,
         partition::{Partition, remote::reads::RemoteRead},
-        values::fetched::ReadMode,
     },
     types::Offset,
 };

@@ -15,7 +15,6 @@ use rkyv::{
 
 use crate::{
     limits::HOP_FRAME_BYTES,
-    shard::values::fetched::ReadMode,
     types::{PartitionIndex, TopicId, TopicPartition},
 };
 
@@ -144,6 +143,17 @@ pub struct ReadSpec {
     pub allows_follower: bool,
     /// The follower to which a leader sends the requester if that follower has the offset, or -1.
     pub preferred_replica: i32,
+}
+
+/// How a read treats its size limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub enum ReadMode {
+    /// It returns the first batch whatever its size.
+    AtLeastOne,
+    /// It withholds a first batch that exceeds the limit, and does not read it from disk.
+    Strict,
+    /// It only counts the readable bytes.
+    Count,
 }
 
 /// The response to a read, as integers.

@@ -12,8 +12,8 @@ use crate::{
     replica::Leader,
     shard::{
         failure::Failure,
-        messaging::frame::ReadSpec,
-        values::fetched::{Fetched, ReadMode},
+        messaging::frame::{ReadMode, ReadSpec},
+        values::fetched::Fetched,
     },
     types::{LeaderEpoch, NodeId, Offset},
 };

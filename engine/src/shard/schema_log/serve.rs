@@ -16,11 +16,10 @@ use crate::{
     shard::{
         Shard,
         failure::Failure,
-        messaging::frame::ReadSpec,
+        messaging::frame::{ReadMode, ReadSpec},
         partition::{Partition, conditional::Condition, reads::Reading, reply::ProduceReply},
         requests::Request,
         sync::join::Join,
-        values::fetched::ReadMode,
     },
     types::{LeaderEpoch, MirrorState, Offset, TopicPartition},
 };

@@ -7,17 +7,6 @@ use crate::{
     types::{Offset, ProducerId},
 };
 
-/// How a read treats its size limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
-pub enum ReadMode {
-    /// It returns the first batch whatever its size.
-    AtLeastOne,
-    /// It withholds a first batch that exceeds the limit, and does not read it from disk.
-    Strict,
-    /// It only counts the readable bytes.
-    Count,
-}
-
 /// What a fetch found in one partition.
 #[derive(Clone, Debug)]
 pub struct Fetched {

@@ -15,7 +15,7 @@ use crate::{
     },
     limits::TIER_READ_AHEAD_BLOCKS,
     log::AbortedIndex,
-    shard::values::fetched::ReadMode,
+    shard::messaging::frame::ReadMode,
     tier::{Index, Manifest, Range, batches_of},
     types::Offset,
 };
