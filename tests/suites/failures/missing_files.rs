@@ -192,6 +192,8 @@ fn killed_with_journal() -> (Broker, String) {
 /// As [`killed_with_journal`], and `finish` runs after that record.
 fn killed_with_journal_after(finish: impl Fn(&Broker)) -> (Broker, String) {
     let options = Options::default().with_shards(1).with("millrace.journal.bytes", "1048576");
+    // Releases up to 0.7.0 use no journal below this rate.
+    let options = options.with("millrace.journal.min.appends.per.second", "1");
     let mut broker = Broker::start(options);
     connect(&broker).create_topic("t", 1).expect("created");
     let mut count = 0;

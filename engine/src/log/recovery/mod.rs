@@ -53,7 +53,7 @@ use crate::{
             FileOf, State,
             epoch_cache::EpochCache,
             offsets::LogOffsets,
-            segment::Segment,
+            segment::{Segment, number_segments},
             tail::Tail,
             tasks::journaled::JournalKind,
             volume::{Interruption, Volume},
@@ -593,15 +593,5 @@ pub(crate) fn known_durable_end(inventory: &Inventory) -> Offset {
     match inventory.segments.last() {
         Some(last) if !inventory.is_ours => durable.max(last.base),
         _ => durable,
-    }
-}
-
-/// Gives the segments virtual positions one behind the other, each starting at a multiple of the
-/// direct alignment as files do.
-fn number_segments<F>(segments: &mut VecDeque<Segment<F>>) {
-    let mut origin = 0;
-    for segment in segments {
-        segment.origin = origin;
-        origin = segment.virtual_end().next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64);
     }
 }

@@ -6,11 +6,12 @@
 //! Invariant: `size` and `preallocated` only grow while the segment is open. The batches of a
 //! sealed segment never change.
 
-use std::rc::Rc;
+use std::{collections::VecDeque, rc::Rc};
 
 use super::age::Age;
 use crate::{
     batch::Header,
+    limits::DIRECT_ALIGNMENT_BYTES,
     log::{
         format::{
             index::Indexes,
@@ -367,5 +368,15 @@ impl<F> Segment<F> {
     /// Notes that a reader met corruption. Returns whether that is the first time.
     pub(crate) fn note_corruption(&mut self) -> bool {
         !std::mem::replace(&mut self.corruption_reported, true)
+    }
+}
+
+/// Gives the segments virtual positions one behind the other, each starting at a multiple of the
+/// direct alignment as files do.
+pub(crate) fn number_segments<F>(segments: &mut VecDeque<Segment<F>>) {
+    let mut origin = 0;
+    for segment in segments {
+        segment.origin = origin;
+        origin = segment.virtual_end().next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64);
     }
 }

@@ -16,7 +16,7 @@ use millrace_tests::{
 
 use super::{BOOTSTRAP, VOTERS, assert_one_cluster, configure, format};
 
-/// The address of an imitation of ZooKeeper on `host`, which closes its first `ignored` connections.
+/// The address of a mock ZooKeeper on `host`, which closes its first `ignored` connections.
 fn zookeeper(host: &str, ignored: usize) -> String {
     let listener = TcpListener::bind((host, 0)).expect("a free port");
     let address = listener.local_addr().expect("it is bound").to_string();
